@@ -102,15 +102,21 @@ impl ListAdmin {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing { node: self.node, cause });
         }
+        let bucket = list.bucket;
         let owner_scan = OwnerScan::new(list, keyspace);
         let range = owner_scan.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
         let is_empty = range.from >= range.until;
         let all =
             if is_empty { RangeRead { entries: Vec::new(), whole: true } } else { self.reader.read(range).await? };
-        let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
+        let now = self.time_of_expiry(&ring, bucket);
         owner_scan.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.
         Ok(owner_scan.answer(self.ring.read().layout().view(), all, now))
+    }
+
+    fn time_of_expiry(&self, ring: &Ring, bucket: BucketId) -> WallTime {
+        let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
+        ring.bucket_of(bucket).map_or(now, |bucket| bucket.time_of_expiry(now))
     }
 
     /// The keyspace of a bucket that a peer names.
@@ -234,7 +240,8 @@ impl ListAdmin {
     }
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {
-        let (ring, now) = (self.ring.current(), self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN));
+        let ring = self.ring.current();
+        let now = self.time_of_expiry(&ring, scan.bucket);
         let keyspace = self.keyspace_of(&ring, scan.bucket)?;
         let owns = |partition| ring.placement(SliceId { partition, keyspace }).owners().contains(&self.node);
         // A rebuilding node may own a slice in a layout that the node does not know yet.

@@ -150,7 +150,7 @@ impl MetadataAdmin {
         let next = |ring: &Ring| {
             let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
             let now = self.layouts.cluster_clock.feed_time();
-            ring.with_changed_bucket(&name, id, change, now, &mut *self.layouts.entropy.fork())
+            ring.with_changed_bucket(&name, id, change.clone(), now, &mut *self.layouts.entropy.fork())
         };
         let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {

@@ -23,6 +23,7 @@ use super::LayoutAdmin;
 use crate::bridge::{Links, PeerIdentity, Router, ShardLinks};
 use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
+use crate::runtime::TableStats;
 use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
@@ -75,6 +76,7 @@ pub struct StatusAdmin {
     pub watches: Arc<SharedStats<OutcomeCounters>>,
     pub transactions: Arc<SharedStats<TransactionCounters>>,
     pub redis: Arc<SharedStats<Notices>>,
+    pub tables: Arc<SharedStats<TableStats>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     pub slice_clock_origins: Snapshot<u64>,
@@ -129,6 +131,7 @@ impl StatusAdmin {
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
             sickness: self.shards.monitor.ranking.current().lasting_sickness,
+            lagging_indexes: self.tables.lock().lagging.clone(),
             transactions: *self.transactions.lock(),
             redis: self.redis.lock().status(self.shards.clock.now()),
         }

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use cartwheel::auth::HashedChange;
 use cartwheel::cluster::CommandId;
-use cartwheel::message::client::{RequestError, UserChange, UserDescription, UserList};
+use cartwheel::message::client::{Password, RequestError, UserChange, UserDescription, UserEdit, UserList};
 use cartwheel::ring::Ring;
+use cartwheel::table::TABLES_SINCE;
+use cartwheel::version::ContextSecret;
 
 use super::MetadataAdmin;
 use crate::bridge::Router;
@@ -17,6 +19,7 @@ pub struct UserAdmin {
     pub metadata: MetadataAdmin,
     pub has_tls: bool,
     pub passwords: Passwords,
+    pub secret: ContextSecret,
 }
 
 impl UserAdmin {
@@ -47,6 +50,9 @@ impl UserAdmin {
         self.metadata.refresh("changes of users").await?;
         let layouts = &self.metadata.layouts;
         let ring = layouts.ring.current();
+        if matches!(change.change, UserEdit::AddAccessKey { .. }) {
+            ring.require_version(TABLES_SINCE, "an access key")?;
+        }
         let password = if ring.has_applied(command.request) {
             None
         } else {
@@ -62,6 +68,16 @@ impl UserAdmin {
         }
         let change = HashedChange { change, hash };
         let next = |ring: &Ring| ring.with_command(command, || change.next(&ring.layout().state().epoch));
-        Ok(self.metadata.revise(wait, next).await?.users().describe())
+        let ring = self.metadata.revise(wait, next).await?;
+        let mut users = ring.users().describe();
+        if let UserChange { name, change: UserEdit::AddAccessKey { id }, .. } = &change.change
+            && let Some(user) = users.iter_mut().find(|user| user.name == *name)
+            && let Some(key) = user.access_keys.iter_mut().find(|key| key.id == *id)
+        {
+            // A command that was applied before has not been authorized by the newest users.
+            layouts.authorize(&ring)?;
+            key.secret = Some(Password(self.secret.of_access_key(name, id)));
+        }
+        Ok(users)
     }
 }

@@ -107,9 +107,8 @@ impl NodeParts {
         let rebuild = rebuild(&options, &identity, &ring)?;
 
         let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild, incarnation)?;
-        let auth = Arc::new(authenticator(&options, &shards, &rebuild));
         let routes = Routes {
-            auth: Arc::clone(&auth),
+            auth: Arc::new(authenticator(&options, &shards, &rebuild)),
             drain: Arc::default(),
             tails: Arc::default(),
             cluster_clock: background.cluster_clock.clone(),
@@ -126,13 +125,14 @@ impl NodeParts {
             members: members.clone(),
             background: Arc::clone(&background),
             redis: Arc::default(),
+            tables: Arc::default(),
         };
-        let router = routes.router()?;
+        let transactions = Arc::new(routes.transactions());
+        let router = routes.router(&transactions)?;
 
-        let (supervision, shards) = (routes.supervision, routes.shards);
         let services = Services {
             tls: options.runtime.tls.clone(),
-            auth,
+            auth: routes.auth,
             secret: config.cluster.secret.clone(),
             drain: routes.drain,
             identity,
@@ -140,7 +140,7 @@ impl NodeParts {
             rebuild,
             store_refusal: background.store_refusal.clone(),
             record_life: millis(config.repair.max_write_age_ms) / 3,
-            shards,
+            shards: routes.shards,
             router: peers.handle_locally(router),
             extensions: extensions.kinds(),
             layout_sync: mailboxes.layout_sync.address(),
@@ -150,10 +150,12 @@ impl NodeParts {
             peer_connections: Arc::new(PeerConnections::default()),
             connections_max: config.clients.connections_max,
             redis: routes.redis,
+            tables: routes.tables,
+            transactions,
         };
         Ok(Self {
             buckets: layout_source(&peers, &ring, mailboxes),
-            supervision,
+            supervision: routes.supervision,
             ring,
             tails: routes.tails,
             transaction_steps: routes.transaction_steps,

@@ -20,7 +20,7 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor, layout_routes};
 use crate::extension::Registered;
-use crate::runtime::SharedStats;
+use crate::runtime::{SharedStats, TableStats};
 use crate::server::Authenticator;
 use crate::server::Drain;
 use crate::server::feed::{Tails, Watches};
@@ -46,11 +46,12 @@ pub struct Routes<'a> {
     pub background: Arc<NodeContext>,
     pub transaction_steps: Arc<Steps>,
     pub redis: Arc<SharedStats<Notices>>,
+    pub tables: Arc<SharedStats<TableStats>>,
 }
 
 impl Routes<'_> {
     /// A router with a handler for every message kind off the hot path.
-    pub fn router(&self) -> Result<Router, MissingHandler> {
+    pub fn router(&self, transactions: &Arc<Transactions>) -> Result<Router, MissingHandler> {
         let mut router = Router::default();
         let layouts = self.layouts();
         let metadata = self.buckets(layouts.clone());
@@ -58,6 +59,7 @@ impl Routes<'_> {
             metadata: metadata.clone(),
             has_tls: self.auth.is_on || cartwheel::failpoints::allows_users_without_tls(),
             passwords: self.auth.passwords.clone(),
+            secret: self.options.config.cluster.secret.clone(),
         }
         .routes(&mut router);
         BackupAdmin(metadata.clone(), Arc::clone(&self.background.rebuild)).routes(&mut router);
@@ -66,7 +68,7 @@ impl Routes<'_> {
         self.lists(&lists).routes(&mut router);
         let silent_after = millis(self.options.config.coordination.silent_ms);
         Queries { lists: self.lists(&lists), silent_after }.routes(&mut router);
-        self.transactions().routes(&mut router);
+        transactions.routes(&mut router);
         let watches =
             Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
         self.status(lists, &watches).routes(&mut router);
@@ -102,7 +104,7 @@ impl Routes<'_> {
         router.to_actor::<Tombstone, _>(node, &mailboxes.gc.address());
     }
 
-    fn transactions(&self) -> Transactions {
+    pub fn transactions(&self) -> Transactions {
         let NodeOptions { config, runtime, .. } = self.options;
         Transactions::new(
             Arc::clone(&self.transaction_steps),
@@ -179,6 +181,7 @@ impl Routes<'_> {
             watches: Arc::clone(&watches.outcomes),
             transactions: Arc::clone(&self.transaction_steps.counters),
             redis: Arc::clone(&self.redis),
+            tables: Arc::clone(&self.tables),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             shared_settings: shared_settings(&self.options.config),

@@ -16,6 +16,7 @@ mod resolver;
 mod shards;
 mod snapshot;
 mod store_rebuild;
+mod table_stats;
 pub mod tls;
 
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub use shards::{ArbiterShards, LocalShards, Shards};
 pub(crate) use snapshot::Snapshot;
 pub use snapshot::{Locked, SharedStats};
 pub(crate) use store_rebuild::StoreRebuild;
+pub use table_stats::TableStats;
 
 /// The parameters of a node.
 #[derive(Clone)]

@@ -31,12 +31,12 @@ use super::{AuthStats, Services};
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
 use crate::runtime::tls::{Security, TlsStats};
-use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot};
+use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot, TableStats};
 use crate::server::Caller;
 
 #[derive(Clone)]
 pub struct Gateway {
-    services: Arc<Services>,
+    pub(super) services: Arc<Services>,
     sources: VitalSources,
     /// A key request keeps its credit until it ends, even if its client has left.
     credits: Arc<Semaphore>,
@@ -82,6 +82,18 @@ impl Gateway {
         has_token: bool,
         timeout_ms: u32,
     ) -> Vec<Result<ClientReply, RequestError>> {
+        self.send_attempts(caller, held, all.into_iter().map(|request| (request, false)), has_token, timeout_ms).await
+    }
+
+    /// Like [`Self::send_all`]. Each request comes with whether an earlier attempt with its stamp may have been applied.
+    pub async fn send_attempts(
+        &self,
+        caller: &Caller,
+        held: &Arc<Reservation>,
+        all: impl ExactSizeIterator<Item = (KeyRequest, bool)>,
+        has_token: bool,
+        timeout_ms: u32,
+    ) -> Vec<Result<ClientReply, RequestError>> {
         let (shards, node, count) = (&self.services.shards, self.node(), all.len() as u32);
         let deadline = shards.deadline(timeout_ms);
         let credits = match Arc::clone(&self.credits).try_acquire_many_owned(count) {
@@ -95,7 +107,7 @@ impl Gateway {
             .and_then(Result::ok),
         };
         let (mut credits, mut requests) = (credits, shards.requests());
-        let send = |key_request: KeyRequest| {
+        let send = |(key_request, repeated): (KeyRequest, bool)| {
             let (kind, bucket) = key_request.needed_role();
             self.authorize(caller, kind, bucket)?;
             let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
@@ -104,13 +116,13 @@ impl Gateway {
                 client: ReplyTo::local(node, sender, credit).metered(has_token, kind, held),
                 key_request,
                 deadline,
-                repeated: false,
+                repeated,
                 forwarded_by: None,
                 is_relayed: false,
             });
             Ok(reply)
         };
-        let replies: Vec<_> = all.into_iter().map(send).collect();
+        let replies: Vec<_> = all.map(send).collect();
         requests.send();
         let mut outcomes = Vec::with_capacity(replies.len());
         for reply in replies {
@@ -401,6 +413,7 @@ pub struct Vitals {
     pub refused_commands: BTreeMap<String, u64>,
     /// The Redis collections that the node knows to be near their limit.
     pub large_collections: usize,
+    pub tables: TableStats,
     pub tls: Option<TlsStats>,
 }
 
@@ -429,6 +442,7 @@ impl Vitals {
             auth: *services.auth.stats.lock(),
             refused_commands,
             large_collections,
+            tables: services.tables.lock().clone(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }

@@ -13,6 +13,7 @@ mod readiness;
 mod refusals;
 mod relay_fetches;
 mod services;
+mod table_gateway;
 pub mod transaction;
 
 pub use accept::ConnectionState;
@@ -24,6 +25,7 @@ pub use gateway::{VitalSources, Vitals};
 pub use handshake::accept_frames;
 pub use key_call::{KeyCall, KeyError};
 pub use services::Services;
+pub use transaction::TransactionOutcome;
 
 pub(crate) use drain::stopping;
 pub use refusals::refuse_protocol;

@@ -59,6 +59,8 @@ pub struct Services {
     /// The limit of client connections.
     pub connections_max: u32,
     pub redis: Arc<crate::runtime::SharedStats<cartwheel::redis::Notices>>,
+    pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,
+    pub transactions: Arc<super::transaction::Transactions>,
 }
 
 impl Services {

@@ -18,6 +18,7 @@ use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::encode;
 use cartwheel::message::replica::{Forwarded, ReplicaStored};
 use cartwheel::node::{NodeId, OperationId, ShardId};
+use cartwheel::register::ItemRules;
 use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -66,6 +67,7 @@ pub struct CoordinatorParts {
     pub meter: Arc<BucketMeter>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
+    pub item_rules: Option<Arc<dyn ItemRules>>,
     /// The time between two sweeps.
     pub sweep: Duration,
     pub clock: Arc<dyn Clock>,
@@ -405,6 +407,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
     );
     machine.set_awaits_seed(parts.rebuild.awaits_seed());
     machine.interpreter = Some(lua_interpreter(&parts.clock));
+    machine.item_rules.clone_from(&parts.item_rules);
     machine.queue_time = |client| Duration::from_micros(client.queued_us.into());
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();

@@ -15,6 +15,7 @@ use cartwheel::message::hello::Hello;
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::version::ContextSecret;
 use siphasher::sip128::{Hasher128, SipHasher};
 use tokio_rustls::rustls;
 
@@ -112,6 +113,26 @@ impl Authenticator {
         Ok(Caller::new(principal, address, &self.memory))
     }
 
+    /// The user who has an access key, and the key's secret under each accepted cluster secret.
+    pub async fn access_key(
+        &self,
+        id: &str,
+        secret: &ContextSecret,
+    ) -> Result<Option<(Principal, Vec<String>)>, RequestError> {
+        self.users.fetch().await?;
+        let ring = self.users.ring().read();
+        let Some((name, user)) = ring.users().with_access_key(id) else {
+            return Ok(None);
+        };
+        let secrets = secret.accepted().map(|secret| secret.of_access_key(name, id)).collect();
+        Ok(Some((Principal::User { name: name.clone(), since: user.since }, secrets)))
+    }
+
+    /// The caller for a principal whose signature a server has verified.
+    pub fn signed_in(&self, principal: Principal, address: IpAddr) -> Caller {
+        Caller::new(principal, address, &self.memory)
+    }
+
     /// Whether a client can log in. If not, the node asks the members for the users, as a login would: proxies send no
     /// login to a node that is not ready.
     pub fn accepts_logins(self: &Arc<Self>) -> bool {
@@ -156,8 +177,12 @@ impl Authenticator {
         }
     }
 
-    /// Counts a failed login, and logs at most one a second for each address: such a login has no penalty.
     pub fn refuse_certificate(&self, address: IpAddr, cause: &dyn std::error::Error) {
+        self.refuse_at_once(address, "certificate", cause);
+    }
+
+    /// Counts a failed login, and logs at most one a second for each address: such a login has no penalty.
+    pub fn refuse_at_once(&self, address: IpAddr, method: &str, cause: &dyn std::fmt::Display) {
         self.stats.lock().failed_logins += 1;
         let digest = self.digest(address);
         match self.failed.repeat(digest) {
@@ -165,7 +190,7 @@ impl Authenticator {
             Some(_) => {}
             None => self.failed.remember(digest),
         }
-        tracing::warn!(target: "audit", %address, %cause, "login by certificate failed");
+        tracing::warn!(target: "audit", %address, %cause, "login by {method} failed");
     }
 
     /// Checks a request against the permission column of the message table. `bucket` is the bucket that it names.

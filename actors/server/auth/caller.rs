@@ -42,6 +42,12 @@ impl Caller {
         Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into(), account: Arc::default() }
     }
 
+    /// The node itself, at the cost of this caller's memory: for the buckets that the node keeps on the caller's behalf.
+    #[must_use]
+    pub fn as_node(&self) -> Self {
+        Self { principal: Principal::Anonymous, ..self.clone() }
+    }
+
     pub(crate) fn audit(&self, Audited { command, arguments }: &Audited, outcome: &str) {
         tracing::info!(target: "audit", user = %self.principal, address = %self.address, %command, %arguments, "{outcome}");
     }

@@ -72,7 +72,10 @@ impl Source<'_> {
             Wanted::Ends if !log.settled.lock().contains(&feed) => {
                 self.node.barrier().await?;
                 let mut settled = log.settled.lock();
-                settled.retain(|known| self.node.ring().feed_of(known.bucket) == Some(*known));
+                let ring = self.node.ring();
+                if settled.len() > 2 * ring.feeds().len() {
+                    settled.retain(|known| ring.feed_of(known.bucket) == Some(*known));
+                }
                 settled.insert(feed);
             }
             Wanted::Entries { after, wait_ms: wait_ms @ 1.., .. } => {

@@ -5,14 +5,15 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cartwheel::auth::Principal;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::entropy::Entropy;
 use cartwheel::limits::TRANSACTION_KEYS_IN_FLIGHT_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    Get, GetSnapshot, GotSnapshot, ItemAction, ItemFailure, PlannedUpdate, Put, RequestError, Sibling, Transact,
-    TransactItem, Transacted,
+    Get, GetSnapshot, GotSnapshot, ItemFailure, PlannedUpdate, Put, RequestError, Sibling, Transact, TransactItem,
+    Transacted,
 };
 use cartwheel::message::transaction::{AttemptId, AttemptProbe, IntentOwner, KeyAddress};
 use cartwheel::ring::Ring;
@@ -39,6 +40,18 @@ pub struct Transactions {
     credits: Arc<Semaphore>,
     /// The age from which a node refuses a write: a third of the grace period of tombstone GC.
     attempt_age_max: Duration,
+}
+
+pub struct TransactionOutcome {
+    pub committed: Result<Committed, RequestError>,
+    /// See [`Transaction::take_item_replies`].
+    pub item_replies: Vec<(usize, Bytes)>,
+}
+
+impl From<RequestError> for TransactionOutcome {
+    fn from(error: RequestError) -> Self {
+        Self { committed: Err(error), item_replies: Vec::new() }
+    }
 }
 
 /// A request that has passed its checks.
@@ -81,12 +94,12 @@ impl Transactions {
         Self { steps, auth, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
     }
 
-    pub fn routes(self, router: &mut Router) {
+    pub fn routes(self: &Arc<Self>, router: &mut Router) {
         let steps = Arc::clone(&self.steps);
         router.route(move |AttemptProbe { number }| {
             ready(Ok(steps.progress.lock().is_made_by(number, steps.shards.clock.now())))
         });
-        let shared = Arc::new(self);
+        let shared = Arc::clone(self);
         let transactions = Arc::clone(&shared);
         router.route_command(move |request: Transact, envelope| {
             let transactions = Arc::clone(&transactions);
@@ -109,13 +122,23 @@ impl Transactions {
     async fn transact(self: &Arc<Self>, request: Transact, envelope: Envelope) -> Result<Transacted, RequestError> {
         let admitted = self.admit(request.items, envelope).await?;
         let keys = Vec::from_iter(admitted.plan.items.iter().map(|planned| planned.address()));
-        let outcome = self.commit(admitted, request.request, Transaction::new).await;
+        let outcome = self.commit(admitted, request.request, Transaction::new).await.committed;
         if let Err(RequestError::TransactionFailed { item, failure: ItemFailure::ConditionFailed { .. } }) = &outcome
             && let Some(key) = keys.get(*item as usize)
         {
             self.contended.lock().note(key, self.steps.shards.clock.now());
         }
         Ok(Transacted { items: outcome?.results })
+    }
+
+    /// Runs a transaction on the items of tables.
+    pub async fn transact_items(self: &Arc<Self>, request: Transact, envelope: Envelope) -> TransactionOutcome {
+        let outcome = match self.admit(request.items, envelope).await {
+            Ok(admitted) => self.commit(admitted, request.request, Transaction::new).await,
+            Err(error) => error.into(),
+        };
+        self.steps.counters.lock().transactions.count(&outcome.committed);
+        outcome
     }
 
     async fn get_snapshot(
@@ -153,7 +176,8 @@ impl Transactions {
             Some(states) => states,
             None => {
                 let request = RequestId::new(self.entropy.lock().next_u128());
-                let Committed { results, values } = self.commit(admitted, request, Transaction::reading).await?;
+                let Committed { results, values } =
+                    self.commit(admitted, request, Transaction::reading).await.committed?;
                 values.into_iter().zip(results).map(|(value, result)| (value, result.version)).collect()
             }
         };
@@ -214,7 +238,7 @@ impl Transactions {
         let principal = envelope.authority.map_or(Principal::Anonymous, |authority| authority.principal);
         Plan::check_len(items.len())?;
         for item in &items {
-            let kind = if item.action == ItemAction::Check { Get::KIND } else { Put::KIND };
+            let kind = if item.action.is_check() { Get::KIND } else { Put::KIND };
             self.auth.authorize_principal(&principal, kind, Some(&item.bucket))?;
         }
         let knows_all = |ring: &Ring| items.iter().all(|item| ring.bucket(&item.bucket).is_ok());
@@ -241,9 +265,12 @@ impl Transactions {
         admitted: Admitted,
         request: RequestId,
         new: fn(Plan, KeyAddress, AttemptId) -> Transaction,
-    ) -> Result<Committed, RequestError> {
+    ) -> TransactionOutcome {
         let node = self.steps.shards.node;
-        let IntentOwner { record, attempt } = self.new_owner(&admitted, request)?;
+        let IntentOwner { record, attempt } = match self.new_owner(&admitted, request) {
+            Ok(owner) => owner,
+            Err(error) => return error.into(),
+        };
         let Admitted { plan, deadline, held, _credits: credits, .. } = admitted;
         let transaction = new(plan, record, attempt);
         let steps = Arc::clone(&self.steps);
@@ -252,7 +279,7 @@ impl Transactions {
             run(&steps, transaction, deadline, held, sender).await;
             drop(credits);
         });
-        reply.await.unwrap_or(Err(RequestError::Restarted { node }))
+        reply.await.unwrap_or(RequestError::Restarted { node }.into())
     }
 
     /// The transaction record of a request, with a new attempt.
@@ -269,7 +296,7 @@ async fn run(
     mut transaction: Transaction,
     deadline: Moment,
     held: Arc<Reservation>,
-    client: oneshot::Sender<Result<Committed, RequestError>>,
+    client: oneshot::Sender<TransactionOutcome>,
 ) {
     let mut shown = Shown { steps, attempt: transaction.attempt().number };
     let outcome = loop {
@@ -283,7 +310,7 @@ async fn run(
         }
     };
     // The client may have left.
-    let _ = client.send(outcome);
+    let _ = client.send(TransactionOutcome { committed: outcome, item_replies: transaction.take_item_replies() });
     drop(held);
     steps.counters.lock().restarts += transaction.restarts();
     if let Some(resolution) = transaction.into_resolution() {

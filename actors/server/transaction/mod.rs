@@ -4,6 +4,6 @@ mod coordination;
 mod resolver;
 mod steps;
 
-pub use coordination::Transactions;
+pub use coordination::{TransactionOutcome, Transactions};
 pub use resolver::ResolverActor;
 pub use steps::Steps;

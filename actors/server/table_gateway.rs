@@ -1,0 +1,80 @@
+//! The part of the [`Gateway`] that only the DynamoDB port and its indexer use.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use cartwheel::auth::{Authority, Principal};
+use cartwheel::bucket::Bucket;
+use cartwheel::message::Message;
+use cartwheel::message::client::{RequestError, Transact};
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::usage::Holder;
+
+use super::{Caller, Gateway, TransactionOutcome};
+use crate::bridge::Envelope;
+use crate::runtime::{Account, SharedStats, TableStats};
+
+impl Gateway {
+    /// Runs a transaction on the items of tables. A timeout of zero is the node's default.
+    pub async fn transact_items(&self, caller: &Caller, request: Transact, timeout_ms: u32) -> TransactionOutcome {
+        let envelope = Envelope {
+            authority: Some(Authority { principal: caller.principal.clone(), kind: Transact::KIND, bucket: None }),
+            account: Some(Arc::clone(caller.account())),
+            ..self.services.envelope(timeout_ms)
+        };
+        self.services.transactions.transact_items(request, envelope).await
+    }
+
+    /// The user who has an access key, and the secrets that the key may have: two while the cluster secret changes.
+    pub async fn access_key(&self, id: &str) -> Result<Option<(Principal, Vec<String>)>, RequestError> {
+        self.services.auth.access_key(id, &self.services.secret).await
+    }
+
+    /// The caller for a user whose signature the server has verified.
+    pub fn signed_in(&self, user: Principal, address: IpAddr) -> Caller {
+        self.services.auth.signed_in(user, address)
+    }
+
+    /// Counts and logs a refused signature as a failed login.
+    pub fn audit_signature(&self, address: IpAddr, cause: &str) {
+        self.services.auth.refuse_at_once(address, "signature", &cause);
+    }
+
+    /// The memory for a body whose signature is not verified yet, and which must not count for the user that it names.
+    pub fn account_of(&self, address: IpAddr) -> Arc<Account> {
+        self.services.auth.memory.open(vec![Holder::Address(address)])
+    }
+
+    /// Counts one request for the rate limit of a bucket.
+    pub fn take_token(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        self.services.shards.meter.take_token(bucket, self.services.shards.clock.now())
+    }
+
+    /// The keys and bytes of a bucket at the last survey, which may be a minute old.
+    pub fn size_of(&self, bucket: &Bucket) -> (u64, u64) {
+        self.services.shards.meter.size_of(bucket)
+    }
+
+    /// The ring after this node has asked a majority of the members for theirs.
+    pub async fn newest_ring(&self) -> Result<Arc<Ring>, RequestError> {
+        self.services.shards.unknown.buckets.ring_with(|_| false).await
+    }
+
+    /// Waits until the node's ring is another than `known`.
+    pub async fn ring_after(&self, known: &Arc<Ring>) {
+        let changed = self.services.shards.ring.changed();
+        if Arc::ptr_eq(known, &self.ring()) {
+            changed.await;
+        }
+    }
+
+    /// Whether a member is this node, or is connected to it.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up())
+    }
+
+    pub fn table_stats(&self) -> &SharedStats<TableStats> {
+        &self.services.tables
+    }
+}
