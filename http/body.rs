@@ -19,15 +19,16 @@ type ResponseBody = Either<Full<Bytes>, StreamBody<Frames>>;
 type Frames = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads a body of at most `limit` bytes. Its bytes count for the account from their arrival until they are dropped.
-pub async fn read(account: &Arc<Account>, body: Incoming, limit: usize) -> Result<Bytes, Problem> {
+pub async fn read(account: &Arc<Account>, body: &mut Incoming, limit: usize) -> Result<Bytes, Problem> {
     let timed_out =
         || Problem::new(StatusCode::REQUEST_TIMEOUT, "BodyTimedOut", format!("no whole body within {READ_TIMEOUT:?}"));
     tokio::time::timeout(READ_TIMEOUT, collect(account, body, limit)).await.map_err(|_| timed_out())?
 }
 
-async fn collect(account: &Arc<Account>, mut body: Incoming, limit: usize) -> Result<Bytes, Problem> {
+async fn collect(account: &Arc<Account>, body: &mut Incoming, limit: usize) -> Result<Bytes, Problem> {
     let mut bytes = Vec::new();
     let held = account.hold(0);
     let too_large =
@@ -57,6 +58,23 @@ async fn collect(account: &Arc<Account>, mut body: Incoming, limit: usize) -> Re
     }
     held.set(bytes.len());
     Ok(held.attach_to(bytes.into_boxed_slice().into()))
+}
+
+/// Skips the rest of a refused body, and returns whether it has ended within `limit` bytes and a few seconds. Most
+/// clients read no response before they have sent their whole request.
+pub async fn discard(body: &mut Incoming, limit: usize) -> bool {
+    let skip = async {
+        let mut len = 0;
+        while body.size_hint().lower().saturating_add(len) <= limit as u64 {
+            match body.frame().await {
+                Some(Ok(frame)) => len += frame.data_ref().map_or(0, Bytes::len) as u64,
+                Some(Err(_)) => return false,
+                None => return true,
+            }
+        }
+        false
+    };
+    tokio::time::timeout(DISCARD_TIMEOUT, skip).await.unwrap_or(false)
 }
 
 /// Counts the body of a response until the client has read it. Fails with `Overloaded` if the client has no room.

@@ -52,7 +52,7 @@ impl Call<'_> {
 
     pub async fn bytes(&mut self, limit: usize) -> Result<Bytes, Problem> {
         match self.body.take() {
-            Some(body) => body::read(self.caller.account(), body, limit).await,
+            Some(mut body) => body::read(self.caller.account(), &mut body, limit).await,
             None => Ok(Bytes::new()),
         }
     }

@@ -19,7 +19,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::{sleep, timeout};
 
 use crate::body::Response;
-use crate::dispatch::{Peer, respond};
+use crate::dispatch::respond;
+use crate::service::Peer;
 use crate::shared::Shared;
 
 /// A connection ends if no request has begun or ended for this long: it is idle, sends its request too slowly, or does
@@ -75,7 +76,10 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
             let now = shared.clock.now();
             state.set_busy(true, now);
             shared.used.store(now.as_micros().max(1), Relaxed);
-            let mut response = respond(&shared, &peer, request).await;
+            let mut response = match &shared.service {
+                Some(service) => service.respond(&peer, request).await,
+                None => respond(&shared, &peer, request).await,
+            };
             if shared.gateway.get().is_some_and(|gateway| !gateway.is_serving()) {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }

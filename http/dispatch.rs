@@ -1,6 +1,5 @@
 //! From a request to its handler: route, origin, login and permission.
 
-use std::cell::RefCell;
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -9,7 +8,6 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
 use cartwheel::message::hello::Hello;
 use cartwheel::message::{Kind, Message};
-use cartwheel_actors::runtime::HasClosed;
 use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use hyper::body::Incoming;
@@ -24,20 +22,11 @@ use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
 use crate::routes::{ROUTES, with_time};
+use crate::service::Peer;
 use crate::shared::Shared;
 
 /// The policy of every response but the console's: a stored value runs no script, and has an origin of its own.
 const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
-
-/// The other end of a connection.
-pub struct Peer {
-    pub address: IpAddr,
-    pub security: Security,
-    pub has_left: HasClosed,
-    /// The connection's last login with its `Authorization` header. Its later requests skip the throttle of logins, where
-    /// they would wait behind the wrong passwords of other clients at the same address.
-    pub login: RefCell<Option<(Option<HeaderValue>, Caller)>>,
-}
 
 impl Peer {
     async fn caller(&self, gateway: &Gateway, headers: &HeaderMap) -> Result<Caller, RequestError> {
@@ -73,6 +62,10 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
         return Err(RequestError::TlsRequired.into());
     }
     let (head, body) = request.into_parts();
+    if head.headers.contains_key("x-amz-target") {
+        let detail = "this is the HTTP port: the DynamoDB API has the port of listen.dynamodb";
+        return Err(Problem::new(StatusCode::NOT_FOUND, "UnknownPath", detail));
+    }
     let path = head.uri.path();
     // hyper leaves the body out of the response to HEAD.
     let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };

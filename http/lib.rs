@@ -7,7 +7,7 @@
 //! The server has threads of its own, so a blocked shard delays no probe and no scrape. `routes/` is the one table
 //! from which requests are dispatched and the OpenAPI document is generated.
 
-mod body;
+pub mod body;
 mod call;
 mod connection;
 mod dispatch;
@@ -19,11 +19,14 @@ mod problem;
 mod route;
 mod routes;
 mod server;
+mod service;
 mod shared;
 mod ttl;
 
 pub use metrics::counters_as_text;
+pub use problem::Problem;
 #[cfg(feature = "fuzzing")]
 pub use routes::fuzzing::parse_parameters;
 pub use server::{HttpServer, ListenError};
+pub use service::{Peer, Service};
 pub use ttl::{BadTtl, Ttl};

@@ -62,6 +62,14 @@ impl Problem {
         self
     }
 
+    pub fn status(&self) -> u16 {
+        self.status
+    }
+
+    pub fn detail(&self) -> &str {
+        &self.detail
+    }
+
     /// Whether a write with this error may have been applied.
     pub fn is_in_doubt(&self) -> bool {
         self.kind == ErrorKind::OutcomeUnknown

@@ -1,12 +1,13 @@
 //! The listener and threads of the HTTP server.
 
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::admission::ConnectionLimits;
-use cartwheel::config::{host_of, listed};
+use cartwheel::config::{Config, host_of, listed};
 use cartwheel::time::Moment;
 use cartwheel_actors::node::NodeOptions;
 use cartwheel_actors::runtime::{Clock, Listener, Runtime, Shards};
@@ -16,6 +17,7 @@ use tokio::sync::oneshot;
 use crate::connection::{self, IDLE_TIMEOUT};
 use crate::encoder::Encoder;
 use crate::members::Surveys;
+use crate::service::Service;
 use crate::shared::Shared;
 
 /// How long open requests may take once the listener is closed. Few requests have a longer timeout.
@@ -38,10 +40,22 @@ pub struct HttpServer {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("can't listen on {address} for HTTP: {cause}")]
+#[error("can't listen on {address} for {protocol}: {cause}")]
 pub struct ListenError {
+    protocol: &'static str,
     address: String,
     cause: io::Error,
+}
+
+struct Port {
+    /// The name of its setting in the section `listen`.
+    name: &'static str,
+    protocol: &'static str,
+    address: String,
+    connections_max: u32,
+    /// The numbers of the threads for its connections.
+    threads: Range<u16>,
+    service: Option<Box<dyn Service>>,
 }
 
 impl HttpServer {
@@ -54,14 +68,46 @@ impl HttpServer {
     /// [`serve`](Self::serve).
     pub async fn start(options: &NodeOptions) -> Result<Option<Self>, ListenError> {
         let NodeOptions { config, runtime, .. } = options;
-        let threads = options.shards.max(1);
         let Some(address) = config.http_address() else {
             return Ok(None);
         };
+        let connections_max = Self::connections_max(config.clients.connections_max);
+        let threads = 0..options.shards.max(1);
+        let port = Port { name: "http", protocol: "HTTP", address, connections_max, threads, service: None };
+        Self::listen(config, runtime, port).await.map(Some)
+    }
+
+    /// Serves the DynamoDB API of a running node on `listen.dynamodb`; `None` if that port is off.
+    pub async fn start_dynamodb(
+        config: &Config,
+        runtime: &Runtime,
+        gateway: &Gateway,
+        service: Box<dyn Service>,
+    ) -> Result<Option<Self>, ListenError> {
+        let Some(address) = config.dynamodb_address() else {
+            return Ok(None);
+        };
+        // Threads after those of the HTTP port and its encoder: a large request must delay no probe.
+        let first = gateway.shards().saturating_add(1);
+        let port = Port {
+            name: "dynamodb",
+            protocol: "the DynamoDB API",
+            address,
+            connections_max: config.clients.connections_max,
+            threads: first..first.saturating_add(gateway.shards()),
+            service: Some(service),
+        };
+        let server = Self::listen(config, runtime, port).await?;
+        server.serve(gateway.clone());
+        Ok(Some(server))
+    }
+
+    async fn listen(config: &Config, runtime: &Runtime, port: Port) -> Result<Self, ListenError> {
+        let Port { name, protocol, address, connections_max, threads, service } = port;
         let names = ["localhost", host_of(config.public_client()), host_of(&address)];
         let hosts = listed(&config.listen.http_hosts).chain(names).map(str::to_owned).collect();
         let node = config.node.id;
-        let connections_max = Self::connections_max(config.clients.connections_max) as usize;
+        let limits = ConnectionLimits { connections_max: connections_max as usize, idle_timeout: IDLE_TIMEOUT };
         let (stop, stopped) = oneshot::channel();
         let (sender, bound) = oneshot::channel();
         let Runtime { network, clock, tls, shards, .. } = runtime.clone();
@@ -74,10 +120,17 @@ impl HttpServer {
             stop,
         };
         let (gateway, used, address) = (Arc::clone(&server.gateway), Arc::clone(&server.used), server.address.clone());
-        let encoder = Encoder::start(Arc::clone(&shards), threads);
+        let encoder = Encoder::start(Arc::clone(&shards), threads.end - threads.start);
+        let first_thread = threads.start;
+        // All threads start now, while file descriptors are certain to be free.
+        for thread in threads.clone() {
+            runtime.shards.run_http(thread, Box::new(|| ()));
+        }
         let run = async move || {
+            let acceptor = Acceptor::new(name, Arc::clone(&clock), limits);
             let shared = Shared {
                 node,
+                service,
                 tls,
                 clock,
                 gateway,
@@ -91,17 +144,15 @@ impl HttpServer {
             match network.listen(address).await {
                 Ok(listener) => {
                     let _ = sender.send(Ok(listener.address()));
-                    accept(Arc::new(shared), (&*shards, threads), listener, connections_max, stopped).await;
+                    accept(Arc::new(shared), (&*shards, threads), listener, acceptor, stopped).await;
                 }
                 Err(error) => drop(sender.send(Err(error))),
             }
         };
-        // All threads start now, while file descriptors are certain to be free.
-        (1..threads).for_each(|thread| runtime.shards.run_http(thread, Box::new(|| ())));
-        runtime.shards.run_http(0, Box::new(move || drop(actix_rt::spawn(run()))));
+        runtime.shards.run_http(first_thread, Box::new(move || drop(actix_rt::spawn(run()))));
         match bound.await.unwrap_or_else(|stopped| Err(io::Error::other(stopped))) {
-            Ok(address) => Ok(Some(Self { address, ..server })),
-            Err(cause) => Err(ListenError { address: server.address, cause }),
+            Ok(address) => Ok(Self { address, ..server }),
+            Err(cause) => Err(ListenError { protocol, address: server.address, cause }),
         }
     }
 
@@ -126,7 +177,7 @@ impl HttpServer {
         }
     }
 
-    /// The URL of the console.
+    /// The URL of the console, or the DynamoDB API's endpoint.
     pub fn url(&self) -> String {
         format!("{}://{}", if self.has_tls { "https" } else { "http" }, self.address)
     }
@@ -135,14 +186,12 @@ impl HttpServer {
 /// Hands connections to the threads in turn until `stopped`, and then waits for the open ones.
 async fn accept(
     shared: Arc<Shared>,
-    (shards, threads): (&dyn Shards, u16),
+    (shards, threads): (&dyn Shards, Range<u16>),
     listener: Box<dyn Listener>,
-    connections_max: usize,
+    acceptor: Acceptor,
     stopped: oneshot::Receiver<oneshot::Sender<()>>,
 ) {
-    let limits = ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT };
-    let acceptor = Acceptor::new("http", Arc::clone(&shared.clock), limits);
-    let mut turns = (0..threads).cycle();
+    let mut turns = threads.cycle();
     let serve = |arriving, slot: cartwheel_actors::Slot| {
         if slot.is_admitted() {
             let shared = Arc::clone(&shared);

@@ -14,9 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::encoder::Encoder;
 use crate::members::Surveys;
+use crate::service::Service;
 
 pub struct Shared {
     pub node: NodeId,
+    /// What the port serves instead of the routes.
+    pub service: Option<Box<dyn Service>>,
     pub tls: Option<Arc<Tls>>,
     pub clock: Arc<dyn Clock>,
     /// Set once the node serves.

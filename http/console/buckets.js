@@ -35,7 +35,8 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
-function kind({ value_type, ordered, partitioned, redis_database }) {
+function kind({ value_type, ordered, partitioned, redis_database, table }) {
+  if (table) return ["DynamoDB table", ...table.indexes.map((index) => `index ${index.name}`)].join(", ");
   const database = redis_database === undefined ? "" : `, Redis database ${redis_database}`;
   return value_type + (ordered ? ", ordered" : "") + (partitioned ? ", partitioned" : "") + database;
 }

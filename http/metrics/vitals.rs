@@ -86,8 +86,21 @@ impl NodePage<'_> {
         );
         let help = "Redis collections that have 80 % of their limit or more, and were written through this node.";
         self.gauge("redis_large_collections", help, vitals.large_collections as f64);
+        self.tables(vitals);
         self.store(store);
         self.security(vitals);
+    }
+
+    fn tables(&mut self, Vitals { tables, .. }: &Vitals) {
+        let mut requests = tables.requests.clone();
+        // A sum over the metric is then zero, and not missing.
+        requests.entry(("GetItem", "none")).or_default();
+        let samples = requests.into_iter().map(|((operation, error), count)| {
+            (vec![("operation", operation.to_owned()), ("error", error.to_owned())], Value::Whole(count))
+        });
+        self.add("dynamodb_requests", "Requests of the DynamoDB API, by operation and error.", Counter, samples);
+        let help = "The longest time for which this node's indexer has been behind the change feed of a table.";
+        self.gauge("dynamodb_index_lag_seconds", help, tables.index_lag_ms as f64 / 1000.0);
     }
 
     fn security(&mut self, Vitals { auth, tls, .. }: &Vitals) {

@@ -140,6 +140,7 @@ impl NewBucket {
             quota_bytes: self.quota_bytes.unwrap_or(default.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
             redis_database: self.redis_database,
+            table: None,
             redis_atomicity: self.redis_atomicity.unwrap_or(default.redis_atomicity),
             ..default
         }
