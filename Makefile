@@ -18,7 +18,7 @@ TESTED := --workspace --exclude cartwheel-benches --no-default-features
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
-FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
+FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
 # run. Many tests wait, and the planted bugs and the random mix use the idle cores meanwhile.
@@ -95,7 +95,7 @@ planted: setup ## check that a test catches each planted bug
 flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
 
-fuzz: ## fuzz frames, contexts, records and HTTP parameters: SECONDS=600 for each; ONLY=frames
+fuzz: ## fuzz frames, contexts, records, HTTP parameters, Redis commands and DynamoDB requests: SECONDS=600 for each; ONLY=frames
 	scripts/fuzz $(or $(SECONDS),600) $(ONLY)
 
 system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help

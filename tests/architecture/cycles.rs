@@ -17,8 +17,22 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 11] =
-    ["lua", "resp", "backup", "wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
+const PACKAGES: [&str; 14] = [
+    "lua",
+    "resp",
+    "backup",
+    "wire",
+    "src",
+    "actors",
+    "storage",
+    "clients/rust",
+    "cli",
+    "http",
+    "simulation",
+    "dynamodb",
+    "dynamodb/api",
+    "dynamodb/items",
+];
 
 #[test]
 fn no_dependency_cycle_has_more_than_four_files() {
@@ -44,7 +58,9 @@ fn the_folders_of_the_actors_crate_have_few_dependencies_on_each_other() {
 
 /// Each pair of files of which the first uses a name of the second, through re-exports too.
 fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
-    let sources = workspace::sources().into_iter();
+    let is_nested = |other: &str| other != package && Path::new(other).starts_with(package);
+    let is_own = |path: &PathBuf| !PACKAGES.iter().any(|other| is_nested(other) && path.starts_with(other));
+    let sources = workspace::sources().into_iter().filter(is_own);
     let files = sources.filter_map(|path| Some(path.strip_prefix(package).ok()?.to_path_buf()));
     let files = files.filter(|path| !uses::is_test(path) && !path.ends_with("main.rs"));
     let modules: BTreeMap<Vec<String>, (PathBuf, Uses)> = files

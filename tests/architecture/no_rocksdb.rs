@@ -6,12 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 11] = [
+const WITHOUT_ROCKSDB: [&str; 14] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",
     "cartwheel-backup",
     "cartwheel-client",
+    "cartwheel-dynamodb",
+    "cartwheel-dynamodb-api",
+    "cartwheel-items",
     "cartwheel-memory-store",
     "cartwheel-simulation",
     "cartwheel-tests",

@@ -1,0 +1,155 @@
+//! The entries of a table's global indexes (docs/DYNAMODB.md, "How an index stays right").
+//!
+//! An entry is a register whose value is a version of its item. Two rules keep a removal from taking a needed entry:
+//!
+//! 1. A remover reads the entry, then the item, and deletes the entry only if that is unchanged.
+//! 2. Each entry of an item's version is written after that version: the indexer skips only an entry that names it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::message::client::{Condition, Delete, Got, Operation, QuorumOptions, RequestError};
+use cartwheel::table::{TableSchema, revision_of_index};
+use cartwheel_items::{Item, decode_item};
+
+use crate::errors::undecodable;
+use crate::keys::{entry_keys, parse_entry};
+use crate::session::Session;
+
+/// The most items that are read at once, each of up to 400 KiB.
+pub const ITEMS_AT_ONCE: usize = 32;
+
+/// The key of an entry with a version: that of its item for a write, and its own for a removal.
+pub type Entry = (Bytes, u64);
+
+pub struct IndexEntries<'a> {
+    session: Session<'a>,
+    table: &'a str,
+    schema: &'a TableSchema,
+    pub bucket: String,
+}
+
+/// The items of some entries, in the order of the entries.
+#[derive(Default)]
+pub struct Resolved {
+    /// Each item as it is stored.
+    pub items: Vec<Bytes>,
+    pub stale: Vec<Entry>,
+}
+
+pub fn decoded(value: &[u8]) -> Result<Item, RequestError> {
+    decode_item(value).map_err(|_| undecodable("a stored item"))
+}
+
+pub fn item_of(got: &Got) -> Result<Option<Item>, RequestError> {
+    got.values.first().map(|stored| decoded(&stored.value)).transpose()
+}
+
+impl<'a> IndexEntries<'a> {
+    pub fn new(session: &Session<'a>, table: &'a Bucket, schema: &'a TableSchema) -> Self {
+        Self { session: session.as_node(), table: &table.name, schema, bucket: table.indexes_name() }
+    }
+
+    pub async fn add(&self, entries: Vec<Entry>) -> Result<(), RequestError> {
+        let mut puts = Vec::with_capacity(entries.len());
+        for (key, version) in entries {
+            let store = Operation::store(version.to_string().into(), Bytes::new());
+            puts.push(KeyRequest::Put(self.session.put(&self.bucket, key, store)));
+        }
+        for reply in self.session.send(puts).await {
+            reply?;
+        }
+        Ok(())
+    }
+
+    /// The entries that a stored item needs.
+    pub fn needed_by(&self, key: &[u8], got: &Got) -> Result<Vec<Entry>, RequestError> {
+        let keys = item_of(got)?.map(|item| entry_keys(self.schema, key, &item)).unwrap_or_default();
+        Ok(keys.into_iter().map(|entry| (entry, got.version.unwrap_or(0))).collect())
+    }
+
+    /// Writes those entries that don't name their item's version yet.
+    pub async fn repair(&self, entries: Vec<Entry>) -> Result<(), RequestError> {
+        let stored = self.session.get_all(&self.bucket, entries.iter().map(|(key, _)| key.clone()).collect()).await?;
+        let mut lacking = Vec::new();
+        for ((key, version), got) in entries.into_iter().zip(stored) {
+            if got.values.first().is_none_or(|stored| stored.value != version.to_string()) {
+                lacking.push((key, version));
+            }
+        }
+        self.add(lacking).await
+    }
+
+    /// Those of these entries that exist, with their own versions.
+    pub async fn read(&self, keys: Vec<Bytes>) -> Result<Vec<Entry>, RequestError> {
+        let stored = self.session.as_node().get_all(&self.bucket, keys.clone()).await?;
+        let entries = keys.into_iter().zip(stored).map(|(key, got)| (key, got.version.unwrap_or(0)));
+        Ok(entries.filter(|(_, version)| *version > 0).collect())
+    }
+
+    /// Gets the items of up to [`ITEMS_AT_ONCE`] entries, which were read before.
+    pub async fn resolve(&self, entries: &[Entry]) -> Result<Resolved, RequestError> {
+        let keys = Vec::from_iter(entries.iter().filter_map(|(entry, _)| Some(parse_entry(entry)?.1)));
+        let stored = self.session.as_node().get_all(self.table, keys.clone()).await?;
+        // An item that has moved may have two of these entries, and must match only one.
+        let stored = BTreeMap::from_iter(keys.into_iter().zip(stored));
+        let mut resolved = Resolved::default();
+        for entry in entries {
+            if let Some((index, key)) = parse_entry(&entry.0) {
+                // This node has not heard of the entry's index yet.
+                if revision_of_index(index) > self.schema.revision {
+                    continue;
+                }
+                if let Some(item) = stored.get(&key).and_then(|got| got.values.first()) {
+                    let is_needed = entry_keys(self.schema, &key, &decoded(&item.value)?).contains(&entry.0);
+                    if is_needed || failpoints::is_planted(PlantedBug::TrustAnIndexEntry) {
+                        resolved.items.push(item.value.clone());
+                        continue;
+                    }
+                }
+            }
+            resolved.stale.push(entry.clone());
+        }
+        Ok(resolved)
+    }
+
+    /// Deletes the entries that [`Self::resolve`] has found stale, unless they were written since their read.
+    pub async fn delete(&self, stale: Vec<Entry>) -> Result<(), RequestError> {
+        let mut deletes = Vec::with_capacity(stale.len());
+        for (key, version) in stale {
+            let mut condition = Some(Condition::Version(version));
+            if failpoints::is_planted(PlantedBug::RemoveAChangedIndexEntry) {
+                condition = None;
+            }
+            deletes.push(KeyRequest::Delete(Delete {
+                bucket: self.bucket.clone(),
+                key,
+                context: Bytes::new(),
+                request: self.session.gateway.request_id(),
+                options: QuorumOptions::default(),
+                issued: None,
+                condition,
+            }));
+        }
+        for reply in self.session.send(deletes).await {
+            if !matches!(reply, Err(RequestError::ConditionFailed { .. })) {
+                reply?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes those of these entries that are stale, and returns their number.
+    pub async fn remove_stale(&self, keys: Vec<Bytes>) -> Result<usize, RequestError> {
+        let mut stale = Vec::new();
+        for entries in self.read(keys).await?.chunks(ITEMS_AT_ONCE) {
+            stale.extend(self.resolve(entries).await?.stale);
+        }
+        let count = stale.len();
+        self.delete(stale).await?;
+        Ok(count)
+    }
+}

@@ -1,0 +1,142 @@
+//! The indexer follows the change feeds of tables. It backfills new indexes and expiries, writes the index entries that
+//! failures have left out, and removes stale ones.
+//!
+//! Each table belongs to one node, without a lease: two indexers of one table only repeat each other's work.
+
+mod position;
+mod schedule;
+mod visit;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::key::BucketId;
+use cartwheel::message::client::LaggingIndexes;
+use cartwheel::ring::Ring;
+use cartwheel::time::Moment;
+use cartwheel_actors::Gateway;
+use cartwheel_actors::runtime::{Clock, Runtime};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::time::sleep;
+
+use schedule::Schedule;
+use visit::{Progress, visit};
+
+const VISITS_AT_ONCE: usize = 4;
+const REQUESTS_MAX: usize = 1024;
+
+/// The time between two looks at the schedule.
+const TICK: Duration = Duration::from_millis(250);
+
+/// The time between two looks at which members are up, and after a panic.
+const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The lag from which `health` names a table, and the most tables that it names for one node.
+const LAG_MAX: Duration = Duration::from_secs(30);
+const LAGGING_MAX: usize = 16;
+
+/// Starts the indexer of a node, on a thread of its own. Every node needs one, whether or not it serves the API.
+pub fn start_indexer(runtime: &Runtime, gateway: &Gateway) {
+    let gateway = gateway.with_credits(REQUESTS_MAX);
+    let clock = Arc::clone(&runtime.clock);
+    let supervise = move || async move {
+        // A restart loses only the progress since the last stored cursor.
+        while actix_rt::spawn(run(gateway.clone(), Arc::clone(&clock))).await.is_err_and(|error| error.is_panic()) {
+            tracing::error!("the indexer has panicked, and restarts");
+            sleep(ASSIGNMENT_INTERVAL).await;
+        }
+    };
+    runtime.shards.run_extension("@indexer", Box::new(move || drop(actix_rt::spawn(supervise()))));
+}
+
+async fn run(gateway: Gateway, clock: Arc<dyn Clock>) {
+    let mut schedule = Schedule::default();
+    let mut resting = BTreeMap::<BucketId, Progress>::new();
+    let mut visits = FuturesUnordered::new();
+    let mut ring = gateway.ring();
+    let mut assign_at = clock.now();
+    let mut has_tables = false;
+    loop {
+        let now = clock.now();
+        if now >= assign_at || !Arc::ptr_eq(&ring, &gateway.ring()) {
+            ring = gateway.ring();
+            assign_at = now.after(ASSIGNMENT_INTERVAL);
+            let mut tables = followed(&ring);
+            has_tables = !tables.is_empty();
+            keep_own(&mut tables, &ring, &gateway);
+            resting.retain(|table, _| tables.contains_key(table));
+            schedule.assign(&tables, now);
+            publish(&gateway, &ring, &schedule, now);
+        }
+        while visits.len() < VISITS_AT_ONCE
+            && let Some((table, sweeps)) = schedule.begin(now)
+        {
+            let mut progress = resting.remove(&table).unwrap_or_default();
+            let gateway = &gateway;
+            visits.push(async move { (table, visit(gateway, table, &mut progress, sweeps).await, progress) });
+        }
+        tokio::select! {
+            biased;
+            Some((table, outcome, progress)) = visits.next() => {
+                resting.insert(table, progress);
+                schedule.end(table, outcome, clock.now());
+            }
+            () = gateway.ring_after(&ring) => {}
+            () = sleep(TICK), if has_tables => {}
+        }
+    }
+}
+
+/// The tables that need an indexer, with the revisions of their schemas.
+fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
+    let mut tables = BTreeMap::new();
+    if ring.restoring().is_some() {
+        return tables;
+    }
+    for bucket in ring.buckets() {
+        if let Some(schema) = &bucket.table
+            && schema.needs_feed()
+        {
+            tables.insert(bucket.id, schema.revision);
+        }
+    }
+    tables
+}
+
+/// A table belongs to the first connected member from a position that its id gives.
+fn keep_own(tables: &mut BTreeMap<BucketId, u32>, ring: &Ring, gateway: &Gateway) {
+    let members = Vec::from_iter(ring.layout().members().iter().map(|member| member.node));
+    let up = BTreeSet::from_iter(members.iter().filter(|member| gateway.is_up(**member)));
+    tables.retain(|table, _| {
+        let (before, from) = members.split_at(table.0 as usize % members.len().max(1));
+        from.iter().chain(before).find(|member| up.contains(member)) == Some(&gateway.node())
+    });
+}
+
+fn publish(gateway: &Gateway, ring: &Ring, schedule: &Schedule, now: Moment) {
+    let mut lagging = Vec::new();
+    let mut index_lag_ms = 0;
+    for (table, lag, error) in schedule.lags(now) {
+        let Some(bucket) = ring.bucket_of(table) else {
+            continue;
+        };
+        let Some(schema) = &bucket.table else {
+            continue;
+        };
+        let lag_ms = lag.as_millis() as u64;
+        let is_backfilling = schema.is_backfilling();
+        if !is_backfilling || error.is_some() {
+            index_lag_ms = index_lag_ms.max(lag_ms);
+        }
+        if lag >= LAG_MAX && lagging.len() < LAGGING_MAX {
+            let named = schema.global_indexes().filter(|index| index.is_backfilling == is_backfilling);
+            let indexes = named.map(|index| index.name.clone()).collect();
+            lagging.push(LaggingIndexes { table: bucket.name.clone(), indexes, lag_ms, is_backfilling, error });
+        }
+    }
+    let mut stats = gateway.table_stats().lock();
+    stats.lagging = lagging;
+    stats.index_lag_ms = index_lag_ms;
+}

@@ -1,0 +1,28 @@
+//! The DynamoDB API of a node (docs/DYNAMODB.md, decision 98).
+//!
+//! ```text
+//!   port: signature, invocation id ─► api/: validation, replies ─► store ─► Gateway ─► the key's proposer: rules
+//!                                                                    └────► index entries ◄─ indexer ◄─ change feed
+//! ```
+//!
+//! `items/` and `api/` are crates of their own, which know nothing of a cluster.
+
+mod authentication;
+mod errors;
+mod index_entries;
+mod indexer;
+mod invocation;
+mod keys;
+mod port;
+mod reads;
+mod rules;
+mod session;
+mod signature;
+mod store;
+mod tables;
+mod writes;
+
+pub use indexer::start_indexer;
+pub use keys::{entry_keys, item_key};
+pub use port::start_port;
+pub use rules::item_rules;

@@ -1,0 +1,253 @@
+//! Queries and Scans of a table or an index. A read goes on until its page is full or its range ends, or else it fails.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::limits::LIST_LIMIT_MAX;
+use cartwheel::message::client::{ErrorKind, QueriedItem, Query, RequestError, Scan};
+use cartwheel::table::Index;
+use cartwheel_dynamodb_api::{Range, Read, Wants};
+use cartwheel_items::{Item, SortCondition, Value, has_key};
+use tokio::time::timeout;
+
+use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, decoded, item_of};
+use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, sort_part};
+use crate::session::Session;
+
+/// The most stored bytes of one partition key that a query of a local index reads and sorts.
+const COLLECTION_LEN_MAX: usize = 32 * 1024 * 1024;
+
+/// How long a read waits for the removal of the stale entries that it has met.
+const REMOVAL_TIME: Duration = Duration::from_millis(100);
+
+pub struct Reader<'a, F> {
+    /// The caller's role and the table's rate limit were checked before.
+    pub session: Session<'a>,
+    pub bucket: &'a Bucket,
+    pub read: Read<'a>,
+    pub take: F,
+}
+
+/// The pages of a range of one partition key.
+struct Pages(Option<Query>);
+
+impl Pages {
+    fn new(bucket: &str, partition: Vec<u8>, range: KeyRange, reverse: bool, limit: u32) -> Self {
+        if range.is_empty() {
+            return Self(None);
+        }
+        Self(Some(Query {
+            bucket: bucket.to_owned(),
+            partition_key: partition.into(),
+            prefix: range.prefix.into(),
+            start: range.start.into(),
+            end: range.end.unwrap_or_default().into(),
+            reverse,
+            cursor: Bytes::new(),
+            limit,
+        }))
+    }
+
+    async fn next(&mut self, session: &Session<'_>) -> Result<Option<Vec<QueriedItem>>, RequestError> {
+        let Some(query) = self.0.take() else {
+            return Ok(None);
+        };
+        let page = session.ask(&query).await?;
+        if !page.next.is_empty() {
+            self.0 = Some(Query { cursor: page.next, limit: grown(query.limit), ..query });
+        }
+        Ok(Some(page.items))
+    }
+}
+
+/// A further page follows keys that have given no item, and there may be many such keys.
+fn grown(limit: u32) -> u32 {
+    LIST_LIMIT_MAX.min(4 * limit)
+}
+
+impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
+    pub async fn run(mut self) -> Result<(), RequestError> {
+        match (self.read.range, self.read.index) {
+            (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await,
+            (Range::Query { partition, sort, is_reversed }, None) => self.query(partition, sort, is_reversed).await,
+            (Range::Query { partition, sort, is_reversed }, Some(index)) => {
+                let mut range = KeyRange::of_entries(sort);
+                if let Some(after) = self.after(Some(index)) {
+                    range.skip_through(sort_part(&after), is_reversed);
+                }
+                if index.is_global {
+                    self.query_global(index, partition, range, is_reversed).await
+                } else {
+                    self.query_local(index, partition, range, is_reversed).await
+                }
+            }
+        }
+    }
+
+    fn limit(&self) -> u32 {
+        self.read.limit.clamp(1, LIST_LIMIT_MAX as usize) as u32
+    }
+
+    /// The key of the item, or of its entry in `index`, after which the read begins.
+    fn after(&self, index: Option<&Index>) -> Option<Bytes> {
+        let item = self.read.after?;
+        let key = item_key(&self.read.table.schema, item)?;
+        match index {
+            Some(index) => entry_key(index, &key, item),
+            None => Some(key),
+        }
+    }
+
+    async fn query(
+        &mut self,
+        partition: &Value,
+        sort: Option<&SortCondition>,
+        reverse: bool,
+    ) -> Result<(), RequestError> {
+        let mut range = KeyRange::of_items(sort);
+        if let Some(after) = self.after(None) {
+            range.skip_through(sort_part(&after), reverse);
+        }
+        let mut pages = Pages::new(&self.bucket.name, item_partition(partition), range, reverse, self.limit());
+        while let Some(page) = pages.next(&self.session).await? {
+            for QueriedItem { got, .. } in page {
+                if let Some(item) = item_of(&got)?
+                    && (self.take)(item) == Wants::NoMore
+                {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn query_global(
+        &mut self,
+        index: &Index,
+        partition: &Value,
+        range: KeyRange,
+        reverse: bool,
+    ) -> Result<(), RequestError> {
+        let entries = IndexEntries::new(&self.session, self.bucket, &self.read.table.schema);
+        let mut pages = Pages::new(&entries.bucket, entry_partition(index, partition), range, reverse, self.limit());
+        let mut take = |item: Item| {
+            if item.get(&index.key.partition.name) == Some(partition) { (self.take)(item) } else { Wants::More }
+        };
+        while let Some(page) = pages.next(&self.session).await? {
+            let page = Vec::from_iter(page.into_iter().map(|entry| (entry.key, entry.got.version.unwrap_or(0))));
+            if take_items_of(&entries, &page, &mut take).await? == Wants::NoMore {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// A local index stores nothing: its query sorts the items of the partition key.
+    async fn query_local(
+        &mut self,
+        index: &Index,
+        partition: &Value,
+        range: KeyRange,
+        reverse: bool,
+    ) -> Result<(), RequestError> {
+        let mut pages =
+            Pages::new(&self.bucket.name, item_partition(partition), KeyRange::default(), false, LIST_LIMIT_MAX);
+        let mut sorted = BTreeMap::new();
+        let mut collection_len = 0;
+        while let Some(page) = pages.next(&self.session).await? {
+            for QueriedItem { key, mut got } in page {
+                let Some(stored) = got.values.pop() else {
+                    continue;
+                };
+                collection_len += key.len() + stored.value.len();
+                if let Some(entry) = entry_key(index, &key, &decoded(&stored.value)?)
+                    && range.contains(sort_part(&entry))
+                {
+                    self.session.held.add(entry.len() + stored.value.len());
+                    sorted.insert(entry, stored.value);
+                }
+            }
+            if collection_len > COLLECTION_LEN_MAX {
+                let message = format!(
+                    "the items of this partition key have over {COLLECTION_LEN_MAX} bytes, which is the limit for a query of a local secondary index: add a global index with the same key"
+                );
+                return Err(RequestError::Other { kind: ErrorKind::FixRequest, message });
+            }
+        }
+        while let Some((_, value)) = if reverse { sorted.pop_last() } else { sorted.pop_first() } {
+            if (self.take)(decoded(&value)?) == Wants::NoMore {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn scan(&mut self, segment: u32, segments: u32) -> Result<(), RequestError> {
+        let global = self.read.index.filter(|index| index.is_global);
+        let entries = IndexEntries::new(&self.session, self.bucket, &self.read.table.schema);
+        let mut range = KeyRange::of_segment(global, segment, segments);
+        if let Some(after) = self.after(global) {
+            range.skip_through(&after, false);
+        }
+        if range.is_empty() {
+            return Ok(());
+        }
+        let mut scan = Scan {
+            bucket: if global.is_some() { entries.bucket.clone() } else { self.bucket.name.clone() },
+            start: range.start.into(),
+            end: range.end.unwrap_or_default().into(),
+            limit: self.limit(),
+            ..Scan::default()
+        };
+        loop {
+            let page = self.session.scan(&scan).await?;
+            let wants = match global {
+                Some(_) => take_items_of(&entries, &entries.read(page.keys).await?, &mut self.take).await?,
+                None => self.take_items(&page.keys).await?,
+            };
+            if wants == Wants::NoMore || page.next.is_empty() {
+                return Ok(());
+            }
+            scan.cursor = page.next;
+            scan.limit = grown(scan.limit);
+        }
+    }
+
+    async fn take_items(&mut self, keys: &[Bytes]) -> Result<Wants, RequestError> {
+        for keys in keys.chunks(ITEMS_AT_ONCE) {
+            for got in self.session.as_node().get_all(&self.bucket.name, keys.to_vec()).await? {
+                if let Some(item) = item_of(&got)?
+                    && self.read.index.is_none_or(|local| has_key(&item, &local.key))
+                    && (self.take)(item) == Wants::NoMore
+                {
+                    return Ok(Wants::NoMore);
+                }
+            }
+        }
+        Ok(Wants::More)
+    }
+}
+
+async fn take_items_of(
+    entries: &IndexEntries<'_>,
+    page: &[Entry],
+    take: &mut impl FnMut(Item) -> Wants,
+) -> Result<Wants, RequestError> {
+    let mut stale = Vec::new();
+    let mut wants = Wants::More;
+    'page: for some in page.chunks(ITEMS_AT_ONCE) {
+        let resolved = entries.resolve(some).await?;
+        stale.extend(resolved.stale);
+        for value in resolved.items {
+            wants = take(decoded(&value)?);
+            if wants == Wants::NoMore {
+                break 'page;
+            }
+        }
+    }
+    // The indexer's sweep removes the entries that stay.
+    let _ = timeout(REMOVAL_TIME, entries.delete(stale)).await;
+    Ok(wants)
+}

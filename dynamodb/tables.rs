@@ -1,0 +1,129 @@
+//! Tables as buckets: their creation, schemas and tags.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::key::BucketId;
+use cartwheel::message::client::{BucketChange, BucketCreate, BucketEdit, Condition, Operation, RequestError, Store};
+use cartwheel::table::TableSchema;
+use cartwheel::table_buckets::TABLES_BUCKET;
+use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
+
+use crate::errors::{not_found, translated, undecodable};
+use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
+
+/// The most tries of a change that other changes keep overtaking.
+const TRIES_MAX: usize = 16;
+
+/// `None` if the bucket is no table.
+pub fn table_of(bucket: &Bucket) -> Option<Table> {
+    Some(Table { name: bucket.name.clone(), id: bucket.id.0, schema: Arc::clone(bucket.table.as_ref()?) })
+}
+
+/// `None` if a bucket has the name. `request` is the id of the command.
+pub async fn create(
+    session: &Session<'_>,
+    name: &str,
+    mut schema: TableSchema,
+    request: u64,
+) -> Result<Option<Table>, Error> {
+    schema.number_new_indexes();
+    match session.ask(&BucketCreate { bucket: Bucket::of_table(name.to_owned(), schema), request }).await {
+        Ok(created) => Ok(table_of(&created.bucket)),
+        Err(RequestError::BucketExists { .. }) => Ok(None),
+        Err(RequestError::BadBucket { cause }) => Err(Error::new(ErrorName::LimitExceeded, cause)),
+        Err(error) => Err(translated(error)),
+    }
+}
+
+pub async fn update(
+    session: &Session<'_>,
+    table: &Table,
+    change: impl Fn(&TableSchema) -> Result<TableSchema, Error>,
+    request: u64,
+) -> Result<Table, Error> {
+    for _ in 0..TRIES_MAX {
+        let ring = Hold::run(async || session.gateway.newest_ring().await).await.map_err(translated)?;
+        let current = ring.bucket_of(BucketId(table.id)).and_then(|bucket| table_of(bucket)).ok_or_else(not_found)?;
+        if ring.has_applied(request) {
+            return Ok(current);
+        }
+        match revise(session, &current, change(&current.schema)?, request).await {
+            Err(RequestError::ConditionFailed { .. }) => {}
+            revised => return revised.map_err(translated),
+        }
+    }
+    Err(overtaken())
+}
+
+/// Replaces a table's schema. Fails with `ConditionFailed` if `table` does not have the newest one.
+pub async fn revise(
+    session: &Session<'_>,
+    table: &Table,
+    mut next: TableSchema,
+    request: u64,
+) -> Result<Table, RequestError> {
+    next.revision = table.schema.revision.saturating_add(1);
+    next.number_new_indexes();
+    let schema = Arc::new(next);
+    edit(session, table, BucketEdit::Schema(Arc::clone(&schema)), request).await?;
+    Ok(Table { schema, ..table.clone() })
+}
+
+pub async fn delete(session: &Session<'_>, table: &Table, request: u64) -> Result<(), RequestError> {
+    edit(session, table, BucketEdit::Delete, request).await?;
+    // That bucket goes with the last table.
+    if session.gateway.ring().bucket(TABLES_BUCKET).is_err() {
+        return Ok(());
+    }
+    let node = session.caller.as_node();
+    if let Err(error) = session.gateway.key(&node, TABLES_BUCKET, tags_key(table), DEFAULT_TIMEOUT).delete_all().await {
+        tracing::debug!(table = table.name, %error, "a deleted table has left its tags, which no later table gets");
+    }
+    Ok(())
+}
+
+async fn edit(session: &Session<'_>, table: &Table, change: BucketEdit, request: u64) -> Result<(), RequestError> {
+    session.ask(&BucketChange { name: table.name.clone(), id: Some(BucketId(table.id)), change, request }).await?;
+    Ok(())
+}
+
+/// Tags outlast a truncation, which changes a table's id.
+fn tags_key(table: &Table) -> Bytes {
+    format!("tags/{}/{}", table.name, table.schema.created_ms).into()
+}
+
+/// The tags of a table, and the version of their register.
+pub async fn tags(session: &Session<'_>, table: &Table) -> Result<(Tags, u64), RequestError> {
+    let got = session.as_node().get(TABLES_BUCKET, tags_key(table)).await?;
+    let Some(stored) = got.values.first() else {
+        return Ok((Tags::new(), 0));
+    };
+    let tags = serde_json::from_slice(&stored.value).map_err(|_| undecodable("the list of tags"))?;
+    Ok((tags, got.version.unwrap_or(0)))
+}
+
+pub async fn change_tags(
+    session: &Session<'_>,
+    table: &Table,
+    change: impl Fn(&mut Tags) -> Result<(), Error>,
+) -> Result<(), Error> {
+    for _ in 0..TRIES_MAX {
+        let (mut tags, version) = tags(session, table).await.map_err(translated)?;
+        change(&mut tags)?;
+        let value = serde_json::to_vec(&tags).unwrap_or_default().into();
+        let store = Store { value, condition: Some(Condition::Version(version)), ..Store::default() };
+        let put = session.put(TABLES_BUCKET, tags_key(table), Operation::Store(store));
+        match session.as_node().send(vec![KeyRequest::Put(put)]).await.remove(0) {
+            Err(RequestError::ConditionFailed { .. }) => {}
+            outcome => return outcome.map(drop).map_err(translated),
+        }
+    }
+    Err(overtaken())
+}
+
+fn overtaken() -> Error {
+    Error::new(ErrorName::LimitExceeded, format!("{TRIES_MAX} other changes of the table came first: try again"))
+}

@@ -1,0 +1,217 @@
+//! The writes of items, alone or in a transaction, with their index entries.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::key::BucketId;
+use cartwheel::message::client::{ClientReply, ItemAction, Operation, Put, RequestError, Transact, TransactItem};
+use cartwheel::register::{EntryChanges, ItemReply};
+use cartwheel::version::RequestId;
+use cartwheel_actors::TransactionOutcome;
+use cartwheel_dynamodb_api::{Table, Transacted};
+use cartwheel_items::{Item, ItemWrite, WriteOutcome};
+use futures::future::{join, join_all};
+use ring::digest::{SHA256, digest};
+use tokio::time::timeout;
+
+use crate::errors::{in_doubt, undecodable};
+use crate::index_entries::{Entry, IndexEntries, item_of};
+use crate::invocation::Invocation;
+use crate::keys::item_key;
+use crate::rules::MISFIT;
+use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
+
+/// How long a reply waits for index entries. The indexer writes those that are left.
+const ENTRIES_TIME: Duration = Duration::from_secs(1);
+
+type Writes<'a> = &'a [(&'a Table, ItemWrite)];
+
+/// The key of an item that was validated. The cluster refuses the empty key of any other.
+pub fn key_of(table: &Table, item: &Item) -> Bytes {
+    item_key(&table.schema, item).unwrap_or_default()
+}
+
+pub async fn write(
+    session: &Session<'_>,
+    writes: Writes<'_>,
+    invocation: Invocation,
+) -> Vec<Result<WriteOutcome, RequestError>> {
+    let mut puts = Vec::with_capacity(writes.len());
+    for (table, write) in writes {
+        let operation = Operation::WriteItem { write: write.encode().into(), is_retry: invocation.is_retry };
+        let put = session.put(&table.name, key_of(table, write.key()), operation);
+        puts.push(KeyRequest::Put(Put { request: invocation.request, ..put }));
+    }
+    let mut updates = IndexUpdates::default();
+    let mut outcome_of = |(table, write): &(&Table, ItemWrite), reply: Result<ClientReply, RequestError>| {
+        let done = reply?.into_put().map_err(RequestError::bad_reply)?;
+        let (outcome, entries) = parsed(table, &done.replies.unwrap_or_default())?;
+        updates.note(table, write, entries, done.version.unwrap_or(0));
+        Ok(outcome)
+    };
+    let outcomes = writes.iter().zip(session.send(puts).await).map(|(write, reply)| outcome_of(write, reply)).collect();
+    updates.apply(session).await;
+    outcomes
+}
+
+fn parsed(table: &Table, reply: &[u8]) -> Result<(WriteOutcome, Option<EntryChanges>), RequestError> {
+    let ItemReply { outcome, entries } = ItemReply::decode(reply).ok_or_else(|| undecodable("the reply to a write"))?;
+    if outcome == MISFIT {
+        return Err(RequestError::UnknownBucket { name: table.name.clone() });
+    }
+    Ok((WriteOutcome::decode(&outcome).ok_or_else(|| undecodable("the outcome of a write"))?, entries))
+}
+
+/// The request id of a transaction with a client token. Applications may take tokens from their users.
+pub fn request_of_token(token: &str) -> RequestId {
+    RequestId(digest(&SHA256, token.as_bytes()).as_ref().first_chunk().copied().unwrap_or_default())
+}
+
+pub async fn transact(
+    session: &Session<'_>,
+    writes: Writes<'_>,
+    request: RequestId,
+) -> Result<Transacted, RequestError> {
+    let mut items = Vec::with_capacity(writes.len());
+    for (table, write) in writes {
+        items.push(TransactItem {
+            bucket: table.name.clone(),
+            key: key_of(table, write.key()),
+            condition: None,
+            action: ItemAction::WriteItem { write: write.encode().into(), is_check: write.is_check() },
+            expiry: None,
+        });
+    }
+    let TransactionOutcome { committed, item_replies } = decide(session, Transact { items, request }).await;
+    let is_replayed = item_replies.is_empty();
+    let mut outcomes = vec![None; writes.len()];
+    let mut entries = vec![None; writes.len()];
+    for (index, reply) in item_replies {
+        let (outcome, changes) = parsed(writes[index].0, &reply)?;
+        outcomes[index] = Some(outcome);
+        entries[index] = changes;
+    }
+    match committed {
+        Ok(committed) => {
+            let mut updates = IndexUpdates::default();
+            for (((table, write), changes), result) in writes.iter().zip(entries).zip(committed.results) {
+                updates.note(table, write, changes, result.version);
+            }
+            updates.apply(session).await;
+            Ok(if is_replayed {
+                Transacted::Replayed
+            } else {
+                Transacted::Committed(outcomes.into_iter().flatten().collect())
+            })
+        }
+        Err(RequestError::TransactionFailed { item, .. }) => {
+            Ok(Transacted::Cancelled(reasons(session, writes, outcomes, item as usize).await?))
+        }
+        Err(RequestError::RequestIdReused) => Ok(Transacted::TokenReused),
+        Err(error) => Err(error),
+    }
+}
+
+/// Sends a transaction until it is decided, or the hold ends.
+async fn decide(session: &Session<'_>, transact: Transact) -> TransactionOutcome {
+    let hold = Hold::begin();
+    let mut is_in_doubt = false;
+    loop {
+        if let Err(error) = session.check_client() {
+            return error.into();
+        }
+        let outcome = session.gateway.transact_items(&session.caller, transact.clone(), DEFAULT_TIMEOUT).await;
+        match &outcome.committed {
+            Err(error) if hold.outlasts(error) => is_in_doubt |= error.leaves_the_outcome_open(),
+            Err(error) if is_in_doubt && !error.settles_all_attempts() => return in_doubt(error).into(),
+            _ => return outcome,
+        }
+        hold.pause().await;
+    }
+}
+
+/// The outcome of each write of a cancelled transaction. The transaction record has only the `failed` item, and a
+/// contended transaction stops at that item, so a write without an outcome is tried on the present item.
+async fn reasons(
+    session: &Session<'_>,
+    writes: Writes<'_>,
+    outcomes: Vec<Option<WriteOutcome>>,
+    failed: usize,
+) -> Result<Vec<WriteOutcome>, RequestError> {
+    let mut reasons = Vec::with_capacity(writes.len());
+    for ((table, write), outcome) in writes.iter().zip(outcomes) {
+        reasons.push(match outcome {
+            Some(outcome) => outcome,
+            None => {
+                let got = session.as_node().get(&table.name, key_of(table, write.key())).await?;
+                write.apply(item_of(&got)?.as_ref(), &table.schema).1
+            }
+        });
+    }
+    if let Some(reason) = reasons.get_mut(failed)
+        && reason.is_done()
+    {
+        *reason = WriteOutcome::condition_failed();
+    }
+    Ok(reasons)
+}
+
+/// What the writes of one call mean for the global indexes of their tables.
+#[derive(Default)]
+struct IndexUpdates(BTreeMap<BucketId, IndexUpdate>);
+
+#[derive(Default)]
+struct IndexUpdate {
+    added: Vec<Entry>,
+    removed: Vec<Bytes>,
+    /// The items that an earlier attempt has written, whose node may have failed before their entries.
+    retried: Vec<Bytes>,
+}
+
+impl IndexUpdates {
+    fn note(&mut self, table: &Table, write: &ItemWrite, changes: Option<EntryChanges>, version: u64) {
+        if !table.schema.has_global_indexes() || write.is_check() {
+            return;
+        }
+        let update = self.0.entry(BucketId(table.id)).or_default();
+        match changes {
+            Some(EntryChanges { added, removed }) => {
+                update.added.extend(added.into_iter().map(|entry| (entry, version)));
+                update.removed.extend(removed);
+            }
+            None => update.retried.push(key_of(table, write.key())),
+        }
+    }
+
+    /// A failure fails no write, since the indexer repairs it.
+    async fn apply(self, session: &Session<'_>) {
+        if self.0.is_empty() {
+            return;
+        }
+        let all = join_all(self.0.into_iter().map(|(table, update)| update.apply(session, table)));
+        for error in timeout(ENTRIES_TIME, all).await.into_iter().flatten().filter_map(Result::err) {
+            tracing::debug!(%error, "a write has left its index entries to the indexer");
+        }
+    }
+}
+
+impl IndexUpdate {
+    async fn apply(mut self, session: &Session<'_>, table: BucketId) -> Result<(), RequestError> {
+        let ring = session.gateway.ring();
+        let Some(bucket) = ring.bucket_of(table) else {
+            return Ok(());
+        };
+        let Some(schema) = &bucket.table else {
+            return Ok(());
+        };
+        let entries = IndexEntries::new(session, bucket, schema);
+        let stored = session.as_node().get_all(&bucket.name, self.retried.clone()).await?;
+        for (key, got) in self.retried.iter().zip(stored) {
+            self.added.extend(entries.needed_by(key, &got)?);
+        }
+        let (added, removed) = join(entries.add(self.added), entries.remove_stale(self.removed)).await;
+        removed.and(added)
+    }
+}
