@@ -10,6 +10,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport, SliceLeaves};
 use cartwheel::node::NodeId;
+use cartwheel::table_buckets::TABLES_BUCKET;
 use futures::future::join_all;
 use futures::stream::{self, FusedStream};
 use futures::{FutureExt, StreamExt};
@@ -115,12 +116,16 @@ fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(),
     if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
         return Err(BackupError::NoSuchBucket { bucket: name.clone() });
     }
-    buckets.retain(|bucket| selection.is_empty() || selection.contains(&bucket.name));
+    let mut wanted = selection.clone();
+    for table in buckets.iter().filter(|bucket| bucket.table.is_some() && selection.contains(&bucket.name)) {
+        wanted.extend([table.indexes_name(), TABLES_BUCKET.to_owned()]);
+    }
+    buckets.retain(|bucket| wanted.is_empty() || wanted.contains(&bucket.name));
     Ok(())
 }
 
 /// The backup has only some records of a bucket that the nodes discarded meanwhile. It takes the bucket's state right
-/// after the truncation or deletion instead. Returns whether the cluster may have had a transaction.
+/// after the truncation or deletion instead. Returns whether the cluster can have transactions.
 async fn follow_deletions(
     nodes: &Nodes,
     repository: &Repository,

@@ -1,7 +1,7 @@
 //! A restore, from the checks of backup and cluster to the end of the restore in the cluster metadata.
 
 use cartwheel::message::client::ExportedMetadata;
-use cartwheel::message::client::{ExportedUser, UserDescription};
+use cartwheel::message::client::{AccessKey, ExportedUser, UserDescription};
 use std::cell::RefCell;
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -76,11 +76,12 @@ pub async fn restore(
     }
     let totals = written?;
     target.client.ask(&RestoreEnd { backup: manifest.id }).await?;
-    let describe = |ExportedUser { name, password, grants }| UserDescription {
+    let describe = |ExportedUser { name, password, grants, access_keys }| UserDescription {
         name,
         has_password: password.is_some(),
         grants,
         has_old_password: false,
+        access_keys: access_keys.into_iter().map(|id| AccessKey { id, secret: None }).collect(),
     };
     Ok(Restored { totals, gaps, users: manifest.users.into_iter().map(describe).collect() })
 }

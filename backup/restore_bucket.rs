@@ -8,6 +8,7 @@ use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::crdt::counter;
 use cartwheel::merkle::leaf_of;
 use cartwheel::message::client::{ErrorKind, RequestError};
+use cartwheel::table::KeySchema;
 use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
 use cartwheel::version::Record;
@@ -147,7 +148,10 @@ async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupEr
     let bucket = policy.name.clone();
     match client.buckets().await?.into_iter().find(|own| own.name == bucket) {
         None => Ok(false),
-        Some(own) if (own.value_type, own.conflict) != (policy.value_type, policy.conflict) => {
+        Some(own)
+            if (own.value_type, own.conflict) != (policy.value_type, policy.conflict)
+                || primary_key(&own) != primary_key(policy) =>
+        {
             Err(BackupError::BucketDiffers { bucket })
         }
         Some(_) if client.bucket(&bucket).keys().boxed_local().try_next().await?.is_some() => {
@@ -157,6 +161,10 @@ async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupEr
     }
 }
 
+fn primary_key(bucket: &Bucket) -> Option<&KeySchema> {
+    bucket.table.as_ref().map(|schema| &schema.key)
+}
+
 async fn read(
     repository: &Repository,
     manifest: &Manifest,
@@ -164,6 +172,7 @@ async fn read(
     (index, segment): (&SliceIndex, &Segment),
     now: WallTime,
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
+    let now = bucket.time_of_expiry(now);
     let (packed, bits) = (repository.read_segment(segment).await?, manifest.partition_bits);
     let mut keys = Vec::new();
     for (key, record) in
