@@ -46,7 +46,7 @@ enum Action {
 /// Policy of the new bucket; omitted options have their defaults
 #[derive(Debug, Args)]
 struct Create {
-    /// Name: up to 64 letters, digits, `-`, `_` or `.`
+    /// Name: up to 255 letters, digits, `-`, `_` or `.`
     name: String,
     /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more; in a large
     /// cluster at most the length of a preference list [default: 3]
@@ -284,6 +284,7 @@ impl Create {
             ttl_ms: self.ttl.0,
             ordered: self.ordered,
             partitioned: self.partitioned,
+            table: None,
             value_type: self.value_type.into(),
             stamp_on_arrival: self.stamp_on_arrival,
             feed_retention_ms: self.feed_retention.unwrap_or(if self.feed { FEED_RETENTION_DEFAULT_MS } else { 0 }),
@@ -502,7 +503,7 @@ pub fn as_text(rows: &[Row]) -> String {
     for Row { policy, keys, bytes } in rows {
         table.add_row([
             policy.name.clone(),
-            policy.value_type.to_string(),
+            if policy.table.is_some() { "table".to_owned() } else { policy.value_type.to_string() },
             policy.n.to_string(),
             policy.r.to_string(),
             policy.w.to_string(),
@@ -516,7 +517,10 @@ pub fn as_text(rows: &[Row]) -> String {
 
 /// The settings that have no column and differ from their defaults.
 fn options(policy: &Policy) -> String {
-    let pairs = settings(policy).into_iter().zip(settings(&default_policy(&policy.name)));
+    // A table and its index entries have the same fixed settings.
+    let is_of_table = policy.table.is_some() || policy.holds_indexes();
+    let default = if is_of_table { Policy::of_indexes(&default_policy("")) } else { default_policy(&policy.name) };
+    let pairs = settings(policy).into_iter().zip(settings(&default));
     let own = pairs.filter(|(own, default)| own != default && !HEADINGS.contains(&own.0));
     let words = own.map(|((name, value), _)| match value.as_str() {
         "true" => name.to_owned(),

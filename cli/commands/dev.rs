@@ -57,7 +57,7 @@ pub struct Dev {
     #[arg(long, value_name = "DIR", default_value = "data/dev", value_hint = ValueHint::DirPath)]
     data: PathBuf,
     /// Client port of the first node; each further node uses the port ten higher. Nodes talk to each
-    /// other on the client port plus one, and serve HTTP on the client port plus two. By default the port
+    /// other on the client port plus one, and serve HTTP, Redis and DynamoDB on the next three. By default the port
     /// that the cluster was created with, 7400 for a new one
     #[arg(long, value_name = "PORT",
           value_parser = whole_number::between::<u16>(1, i64::from(u16::MAX)))]
@@ -79,6 +79,7 @@ struct Running {
     bridge: String,
     http: String,
     redis: String,
+    dynamodb: String,
     process_id: u32,
     config: PathBuf,
 }
@@ -262,6 +263,7 @@ fn announce(nodes: &[NodeProcess], format: Option<Format>) -> Result<(), Failure
         bridge: process.node.bridge.clone(),
         http: format!("http://{}", process.node.http),
         redis: process.node.redis.clone(),
+        dynamodb: format!("http://{}", process.node.dynamodb),
         process_id: process.process_id,
         config: process.node.config_file(),
     });
@@ -284,9 +286,10 @@ fn as_text(running: &[Running]) -> String {
     let endpoints = endpoints.join(",");
     let consoles: Vec<&str> = running.iter().map(|node| node.http.as_str()).collect();
     let consoles = consoles.join(" ");
+    let dynamodb = Vec::from_iter(running.iter().map(|node| node.dynamodb.as_str())).join(" ");
     let redis = Vec::from_iter(running.iter().map(|node| format!("redis://{}", node.redis))).join(" ");
     format!(
-        "{table}\n\nConsole, metrics and HTTP API: {consoles}\nRedis protocol: {redis}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  export CARTWHEEL_URL=cartwheel://{endpoints}\n  \
+        "{table}\n\nConsole, metrics and HTTP API: {consoles}\nRedis protocol: {redis}\nDynamoDB API: {dynamodb}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  export CARTWHEEL_URL=cartwheel://{endpoints}\n  \
          cartwheel put default hello world\n  cartwheel get default hello\nCtrl-C stops all nodes."
     )
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket as Policy;
 use cartwheel_client::{Bucket, Error, Object};
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
@@ -71,9 +72,10 @@ impl Export {
         let policy = policy(&client, &self.bucket).await?;
         let r = policy.r.without_zones(policy.n);
         let bucket = client.bucket(&self.bucket);
-        let mut sink = Sink::open(&self.path, self.shape())?;
+        let shape = if policy.table.is_some() { Shape::of_table(self.format, "")? } else { self.shape() };
+        let mut sink = Sink::open(&self.path, shape)?;
         let mut progress = Progress::start(self.failures_max, || None);
-        let ended = self.export_to(&mut sink, (&bucket, policy.ttl_ms > 0), &mut progress).await;
+        let ended = self.export_to(&mut sink, (&bucket, &policy), &mut progress).await;
         let mut summary = progress.finish();
         // Finish the output only if the listing succeeded, so that a partial file never looks complete. If all items
         // failed, leave no output, since the next export needs a new or empty directory.
@@ -89,7 +91,7 @@ impl Export {
     async fn export_to(
         &self,
         sink: &mut Sink,
-        (bucket, has_ttl): (&Bucket, bool),
+        (bucket, policy): (&Bucket, &Policy),
         progress: &mut Progress,
     ) -> Result<Vec<u16>, Failure> {
         let mut incomplete = Vec::new();
@@ -101,7 +103,7 @@ impl Export {
             incomplete.dedup();
             let place = sink.place();
             let read = batches.read(bucket, page.keys).buffer_unordered(self.concurrency.into()).flatten();
-            let placed = read.map(|read| placed(place.clone(), has_ttl, read));
+            let placed = read.map(|read| placed(place.clone(), policy, read));
             let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {
@@ -162,7 +164,7 @@ impl Batches {
 type Read = (Bytes, Result<Object, Error>);
 
 /// Writes the file of a key, or prepares its JSON lines.
-async fn placed(place: Place, has_ttl: bool, (key, object): Read) -> Result<Placed, Outcome> {
+async fn placed(place: Place, policy: &Policy, (key, object): Read) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match object {
         Ok(object) if object.from_fallbacks => {
@@ -172,6 +174,12 @@ async fn placed(place: Place, has_ttl: bool, (key, object): Read) -> Result<Plac
         Ok(object) => object,
         Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
     };
+    if policy.table.is_some()
+        && let [item] = &object.values[..]
+    {
+        return Ok(Placed::of_table(&item.bytes));
+    }
+    let has_ttl = policy.ttl_ms > 0;
     let values =
         object.values.into_iter().map(|value| ItemValue::from(value).without_default_expiry(has_ttl)).collect();
     let placed = place.put(Item { name: name.clone(), key, values }).await;

@@ -84,13 +84,17 @@ impl Import {
         summary.into_result(may_skip)
     }
 
-    async fn import(self, target: &Target) -> Result<Summary, Failure> {
+    async fn import(mut self, target: &Target) -> Result<Summary, Failure> {
         let client = target.connect().await?;
         let policy = policy(&client, &self.bucket).await?;
+        if policy.table.is_some() {
+            self.format = Some(Shape::of_table(self.format, &self.prefix)?);
+        }
         let mut journal = self.journal(&client).await?;
         let source = Source {
             path: self.path.clone(),
             shape: self.shape(),
+            table: policy.table.clone(),
             prefix: self.prefix.clone(),
             value_len_max: policy.value_len_max.into(),
             after: journal.as_ref().and_then(Journal::position).cloned(),

@@ -143,8 +143,8 @@ impl Salvage {
         let Some((bucket, key)) = parsed.and_then(locate) else {
             return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
-        // The record of a transaction means nothing without its intents.
-        if bucket.holds_transactions() {
+        // The record of a transaction means nothing without its intents, and the indexer indexes salvaged items.
+        if bucket.holds_transactions() || bucket.holds_indexes() {
             return None;
         }
         let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);

@@ -12,6 +12,7 @@ use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
+use cartwheel_dynamodb::{item_rules, start_indexer, start_port};
 use cartwheel_http::HttpServer;
 use cartwheel_resp::{RespServer, ScriptWorker};
 use cartwheel_storage::is_disk_full;
@@ -77,6 +78,8 @@ struct Serving {
     /// The URL of the console; `None` if HTTP is off.
     http: Option<String>,
     redis: Option<String>,
+    /// The endpoint of the DynamoDB API.
+    dynamodb: Option<String>,
     process_id: u32,
 }
 
@@ -89,7 +92,7 @@ impl Serve {
         tls_files.into_iter().try_for_each(TlsFiles::watch).map_err(ServeError::from)?;
         let clients = config.clients.connections_max;
         let http = HttpServer::connections_max(clients);
-        let ports = 1 + u32::from(config.redis_address().is_some());
+        let ports = 1 + u32::from(config.redis_address().is_some()) + u32::from(config.dynamodb_address().is_some());
         let wanted = (ports * clients).saturating_add(http);
         if memory.connections < wanted {
             tracing::info!(
@@ -196,9 +199,11 @@ async fn until_stopped(
         reason = stopping.reason() => return Ok(reason),
     };
     http.iter().for_each(|http| http.serve(node.gateway.clone()));
+    start_indexer(&runtime, &node.gateway);
+    let dynamodb = start_port(&config, &runtime, &node.gateway).await.map_err(ServeError::DynamoDb)?;
     let worker = Arc::new(ScriptWorker::new(Arc::clone(&runtime.clock)));
     let redis = RespServer::start(&config, runtime, &node.gateway, worker).await.map_err(ServeError::from)?;
-    announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), format)?;
+    announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), dynamodb.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {
         biased;
@@ -212,7 +217,7 @@ async fn until_stopped(
         let is_planned = matches!(reason, StopReason::Asked("SIGTERM") | StopReason::Left);
         tokio::select! {
             biased;
-            () = drain(&node, http, redis, if is_planned { grace } else { Duration::ZERO }) => {}
+            () = drain(&node, http.into_iter().chain(dynamodb).collect(), redis, if is_planned { grace } else { Duration::ZERO }) => {}
             _ = stopping.reason() => {}
         }
     }
@@ -220,18 +225,16 @@ async fn until_stopped(
 }
 
 /// Turns unready, serves while proxies notice, and finishes the open requests: of HTTP, of Redis, of clients, of peers.
-async fn drain(node: &Node, http: Option<HttpServer>, redis: Option<RespServer>, grace: Duration) {
+async fn drain(node: &Node, http: Vec<HttpServer>, redis: Option<RespServer>, grace: Duration) {
     node.turn_unready();
-    if let Some(http) = http {
-        if http.is_in_use() && !grace.is_zero() {
-            tracing::info!(
-                grace_ms = grace.as_millis(),
-                "draining: the node is unready, and serves until proxies have noticed"
-            );
-            tokio::time::sleep(grace).await;
-        }
-        http.close().await;
+    if http.iter().any(HttpServer::is_in_use) && !grace.is_zero() {
+        tracing::info!(
+            grace_ms = grace.as_millis(),
+            "draining: the node is unready, and serves until proxies have noticed"
+        );
+        tokio::time::sleep(grace).await;
     }
+    futures::future::join_all(http.into_iter().map(HttpServer::close)).await;
     if let Some(redis) = redis {
         redis.close().await;
     }
@@ -269,6 +272,7 @@ fn options(
         bootstrap,
         extensions,
         host,
+        item_rules: Some(item_rules()),
         fatal: stopping.fatal(),
         config,
         versions: Default::default(),
@@ -288,6 +292,7 @@ fn announce(
     node: &Node,
     http: Option<String>,
     redis: Option<&RespServer>,
+    dynamodb: Option<&HttpServer>,
     format: Option<Format>,
 ) -> Result<(), Failure> {
     let serving = Serving {
@@ -296,13 +301,15 @@ fn announce(
         bridge: node.bridge_address.clone(),
         http,
         redis: redis.map(|redis| redis.address.clone()),
+        dynamodb: dynamodb.map(HttpServer::url),
         process_id: std::process::id(),
     };
     Ok(output::show(format, &serving, |serving| {
         let Serving { node, client, bridge, .. } = serving;
         let console = serving.http.as_ref().map(|url| format!("; console and metrics at {url}")).unwrap_or_default();
         let redis = serving.redis.as_ref().map(|address| format!("; Redis protocol on {address}")).unwrap_or_default();
-        format!("node-{node} serves clients on {client} and nodes on {bridge}{console}{redis}")
+        let dynamodb = serving.dynamodb.as_ref().map(|url| format!("; DynamoDB API at {url}")).unwrap_or_default();
+        format!("node-{node} serves clients on {client} and nodes on {bridge}{console}{redis}{dynamodb}")
     })?)
 }
 

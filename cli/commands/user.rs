@@ -69,6 +69,18 @@ enum Command {
         /// The user's name
         name: String,
     },
+    /// Add an access key for the DynamoDB API, and print it with its secret as variables for the AWS SDKs
+    AddAccessKey {
+        /// The user's name
+        name: String,
+    },
+    /// Delete an access key, whose requests are refused at once
+    DeleteAccessKey {
+        /// The user's name
+        name: String,
+        /// The key's id, as `cartwheel user list` shows it
+        id: String,
+    },
     /// Delete a user, and end the user's logins
     Delete {
         /// The user's name
@@ -104,6 +116,12 @@ impl User {
             }
             Ok(users)
         })?;
+        for key in users.iter().flat_map(|user| &user.access_keys) {
+            if let Some(secret) = &key.secret {
+                let text = format!("export AWS_ACCESS_KEY_ID={}\nexport AWS_SECRET_ACCESS_KEY={}", key.id, secret.0);
+                return Ok(output::show(format, key, |_| text.clone())?);
+            }
+        }
         Ok(output::show(format, &users, |users| as_text(users))?)
     }
 }
@@ -130,6 +148,10 @@ impl Command {
             Self::Passwd { name, keep_old: true } => (UserEdit::AddPassword(new_password(&name)?), name),
             Self::Passwd { name, .. } => (UserEdit::Password(new_password(&name)?), name),
             Self::Delete { name } => (UserEdit::Delete, name),
+            Self::AddAccessKey { name } => {
+                (UserEdit::AddAccessKey { id: format!("CWAK{:016X}", rand::random::<u64>()) }, name)
+            }
+            Self::DeleteAccessKey { name, id } => (UserEdit::DeleteAccessKey { id }, name),
         };
         Ok(Some((name, change)))
     }
@@ -154,7 +176,7 @@ fn as_text(users: &[UserDescription]) -> String {
         return "This cluster has no TLS, and so no users: every client is an admin.".to_owned();
     }
     let mut table = output::table(&["user", "login", "roles"]);
-    for UserDescription { name, has_password, has_old_password, grants } in users {
+    for UserDescription { name, has_password, has_old_password, grants, access_keys } in users {
         let roles: Vec<String> = grants.iter().map(|Grant { bucket, role }| format!("{role} on {bucket}")).collect();
         let roles = if roles.is_empty() { "monitoring only".to_owned() } else { roles.join(", ") };
         let login = match (has_password, has_old_password) {
@@ -162,7 +184,9 @@ fn as_text(users: &[UserDescription]) -> String {
             (true, _) => "password",
             _ => "certificate",
         };
-        table.add_row([name.as_str(), login, &roles]);
+        let mut logins = vec![login.to_owned()];
+        logins.extend(access_keys.iter().map(|key| format!("access key {}", key.id)));
+        table.add_row([name, &logins.join("\n"), &roles]);
     }
     table.trim_fmt()
 }

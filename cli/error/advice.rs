@@ -69,7 +69,10 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A consistency level (r, w) is at most the bucket's replication factor (n), and w at most a majority in a \
              linearizable bucket: see `cartwheel bucket list`."
         }
-        RequestError::BadBucket { cause } if cause.contains("@transactions") => "Leave that bucket to the nodes.",
+        RequestError::BadBucket { cause } if cause.starts_with("the nodes") => "Leave that bucket to the nodes.",
+        RequestError::BadBucket { cause } if cause.contains("deletion protection") => {
+            "`aws dynamodb update-table --no-deletion-protection-enabled` does so."
+        }
         RequestError::BadBucket { .. } => "`cartwheel bucket create --help` lists the valid values.",
         RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
         RequestError::RateLimited { .. } => {

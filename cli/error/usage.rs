@@ -23,6 +23,8 @@ pub enum UsageError {
     NoValue,
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
+    #[error("the bucket is a DynamoDB table, whose items are JSON lines: leave out --format and --prefix")]
+    KeysOfTable,
     #[error("{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one")]
     FewKeys { keys: u64, workers: u64 },
     #[error(

@@ -25,7 +25,11 @@ pub const HELP: &str = r#"A JSON line is one value with its key, each as text or
   {"key":"session:7","value":"ann","expires_ms":1798761600000}
 expires_ms is in milliseconds since 1970, or 0 for never; without it, the bucket's time to live applies.
 Consecutive lines of one key are its siblings. If the key occurs again later in an import, the later
-lines replace the earlier ones."#;
+lines replace the earlier ones.
+
+For a DynamoDB table, a line is an item as AWS exports it:
+  {"Item":{"id":{"S":"7"},"total":{"N":"12.5"}}}
+Its import also reads a gzip file, or a directory with files *.json.gz."#;
 
 /// One value with its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +49,8 @@ pub struct FileNote {
 /// A line that is not an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum BadLine {
+    #[error("not an item of this table, as in {{\"Item\":{{\"id\":{{\"S\":\"7\"}}}}}}: {0}")]
+    NoItem(String),
     #[error("not an object of key or key_base64, value or value_base64, content_type, metadata, expires_ms: {}", reason(.0))]
     Json(#[from] serde_json::Error),
     #[error("not an object in braces, as in {{\"key\":\"cart:1001\",\"value\":\"two apples\"}}")]

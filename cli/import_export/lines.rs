@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::table::TableSchema;
 
 use tokio::sync::mpsc::Sender;
 use xxhash_rust::xxh3::Xxh3;
@@ -11,6 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::ItemValue;
 use super::json_lines::{BadLine, Entry, FileNote, LINE_LEN_MAX};
 use super::source::Reading;
+use super::table_lines;
 use super::{Item, Named, Outcome, Position};
 use crate::output;
 
@@ -23,6 +26,8 @@ pub struct Lines<R> {
     prefix: String,
     /// Whether this is a tree's `DIR.rest.jsonl` file, in which lines without a value are file attributes.
     beside_tree: bool,
+    /// The schema, if the lines are the items of a table.
+    pub table: Option<Arc<TableSchema>>,
     number: u64,
     /// Digest of all lines read so far. Each line is hashed with one newline, because a file's last line may get its
     /// newline only when more lines are appended.
@@ -47,7 +52,7 @@ enum RawLine {
 
 impl<R: BufRead> Lines<R> {
     pub fn new(from: R, prefix: String) -> Self {
-        Self { from, prefix, beside_tree: false, number: 0, digest: Xxh3::new(), pending: None }
+        Self { from, prefix, beside_tree: false, table: None, number: 0, digest: Xxh3::new(), pending: None }
     }
 
     /// Marks the input as the `DIR.rest.jsonl` file of a directory tree.
@@ -115,6 +120,7 @@ impl<R: BufRead> Lines<R> {
         let position = self.position();
         if let Some((item, last)) = &mut self.pending
             && item.key == key
+            && self.table.is_none()
         {
             item.values.push(entry.value);
             *last = position;
@@ -149,6 +155,9 @@ impl<R: BufRead> Lines<R> {
                 Ok(RawLine::End) => return Line::End,
                 Ok(RawLine::TooLong) => return Line::Bad(BadLine::TooLong),
                 Ok(RawLine::Whole) if line.trim_ascii().is_empty() => {}
+                Ok(RawLine::Whole) if let Some(schema) = &self.table => {
+                    return table_lines::entry_of(&line, schema).map_or_else(Line::Bad, Line::Entry);
+                }
                 Ok(RawLine::Whole) => match Entry::from_line(&line) {
                     Err(BadLine::Missing { field: "value" }) if self.beside_tree => {}
                     entry => return entry.map_or_else(Line::Bad, Line::Entry),

@@ -18,6 +18,7 @@ mod progress;
 mod sink;
 mod source;
 mod summary;
+mod table_lines;
 pub mod tree;
 mod turns;
 mod writer;
@@ -84,6 +85,11 @@ impl Shape {
     /// Refuses the tree format for standard input or output, which can only carry JSON lines.
     pub fn check(self, path: &Path) -> Result<(), UsageError> {
         if self == Self::Tree && path.as_os_str() == STANDARD_STREAM { Err(UsageError::TreeOfStream) } else { Ok(()) }
+    }
+
+    /// The format for a DynamoDB table, whose items name their own keys.
+    pub fn of_table(asked: Option<Self>, prefix: &str) -> Result<Self, UsageError> {
+        if asked == Some(Self::Tree) || !prefix.is_empty() { Err(UsageError::KeysOfTable) } else { Ok(Self::Jsonl) }
     }
 
     /// The format of an existing file or directory.

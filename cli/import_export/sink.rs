@@ -17,7 +17,7 @@ use super::json_lines::{Entry, FileNote};
 use super::line_file::LineFile;
 use super::new_file::NoPlace;
 use super::summary::Beside;
-use super::{Item, ItemValue, Outcome, Shape, tree};
+use super::{Item, ItemValue, Outcome, Shape, table_lines, tree};
 use crate::error::failure::Failure;
 use crate::output;
 
@@ -39,6 +39,12 @@ pub struct Placed {
     bytes: u64,
     /// Lines still to be written.
     lines: Vec<u8>,
+}
+
+impl Placed {
+    pub fn of_table(item: &[u8]) -> Self {
+        Self { bytes: item.len() as u64, lines: table_lines::line_of(item) }
+    }
 }
 
 impl Sink {

@@ -6,11 +6,14 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 
+use cartwheel::table::TableSchema;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::lines::Lines;
+use super::table_lines::GzipFiles;
 use super::tree::{self, FoundFile, NotAFile};
 use super::{Item, ItemValue, Named, Outcome, Position, STANDARD_STREAM, Shape};
 use crate::output;
@@ -45,6 +48,8 @@ type FileLines = Lines<Box<dyn BufRead + Send>>;
 pub struct Source {
     pub path: PathBuf,
     pub shape: Shape,
+    /// The schema, if the bucket is a table.
+    pub table: Option<Arc<TableSchema>>,
     /// Prefix added to every key.
     pub prefix: String,
     /// The maximum value length; longer values are skipped without being read.
@@ -100,7 +105,10 @@ impl Source {
     }
 
     fn lines(&self, path: &Path) -> Result<FileLines, StartError> {
-        let mut lines = Lines::new(open(path)?, self.prefix.clone());
+        let is_gzip = self.table.is_some() && (path.is_dir() || path.extension().is_some_and(|ending| ending == "gz"));
+        let text = if is_gzip { Box::new(BufReader::new(GzipFiles::open(path)?)) } else { open(path)? };
+        let mut lines = Lines::new(text, self.prefix.clone());
+        lines.table.clone_from(&self.table);
         match &self.after {
             Some(after @ Position::Lines { count, .. }) if !lines.skip(after)? => {
                 Err(StartError::OtherLines { lines: *count })
@@ -216,6 +224,7 @@ mod tests {
             prefix: "p/".to_owned(),
             value_len_max: 5,
             after: None,
+            table: None,
         };
         let mut items = source.start().unwrap();
         let big = items.blocking_recv().unwrap();
@@ -242,6 +251,7 @@ mod tests {
             prefix: String::new(),
             value_len_max: 5,
             after,
+            table: None,
         };
         let read = |after| -> Vec<Reading> {
             let mut items = source(after).start().unwrap();

@@ -13,7 +13,7 @@ use super::{ClusterFileError, DataLock, Identity, Roster};
 /// Maximum number of nodes: three processes per core are already too many for a laptop.
 pub const NODES_MAX: u8 = 32;
 
-/// Distance between the client ports of two nodes; the next two ports are for the bridge and HTTP.
+/// Distance between the client ports of two nodes; the next four ports are for the bridge, HTTP, Redis and DynamoDB.
 const PORT_STEP: u16 = 10;
 
 /// Settings that differ per node, which users can't set.
@@ -55,6 +55,7 @@ pub struct PlannedNode {
     pub bridge: String,
     pub http: String,
     pub redis: String,
+    pub dynamodb: String,
     pub folder: PathBuf,
 }
 
@@ -132,7 +133,7 @@ impl Plan {
     /// The highest port that these nodes need; `None` if that port would exceed 65535.
     pub fn last_port(nodes: u8, port: u16) -> Option<u16> {
         let steps = PORT_STEP.checked_mul(u16::from(nodes.checked_sub(1)?))?;
-        port.checked_add(steps)?.checked_add(3)
+        port.checked_add(steps)?.checked_add(4)
     }
 
     /// Shards per node, so that all nodes together have one thread per core. With three nodes on two cores, two shards
@@ -155,7 +156,7 @@ impl Plan {
             "# Written by `cartwheel dev` at every start.\n\n\
              [node]\nid = {}\ndata_dir = {data}\n{}\
              # The nodes share the cores and the memory of this machine.\nshards = {}\n\n\
-             [listen]\nredis = \"\"\n\n\
+             [listen]\nredis = \"\"\ndynamodb = \"\"\n\n\
              [memory]\nbudget = \"{budget}\"\n\n\
              [cluster]\nid = \"{id}\"\nsecret = \"{secret}\"\n{version}members = [\n{members}]\n",
             node.id,
@@ -207,6 +208,7 @@ impl PlannedNode {
             bridge: format!("127.0.0.1:{}", client + 1),
             http: format!("127.0.0.1:{}", client + 2),
             redis: format!("127.0.0.1:{}", client + 3),
+            dynamodb: format!("127.0.0.1:{}", client + 4),
             folder: data.join(name(id)),
         }
     }
@@ -260,8 +262,8 @@ mod tests {
 
     #[test]
     fn a_plan_with_a_port_over_65535_is_invalid() {
-        assert_eq!(Plan::last_port(3, 7400), Some(7423));
-        assert_eq!(Plan::last_port(1, 65_532), Some(65_535));
+        assert_eq!(Plan::last_port(3, 7400), Some(7424));
+        assert_eq!(Plan::last_port(1, 65_531), Some(65_535));
         assert_eq!(Plan::last_port(2, 65_530), None);
         assert_eq!(Plan::last_port(0, 7400), None);
     }

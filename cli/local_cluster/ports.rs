@@ -25,7 +25,8 @@ impl PortError {
 
 /// Briefly binds all ports of a plan at the same time, so that a port used twice fails too.
 pub fn probe(plan: &Plan) -> Result<(), PortError> {
-    let addresses = plan.nodes.iter().flat_map(|node| [&node.client, &node.bridge, &node.http, &node.redis]);
+    let addresses =
+        plan.nodes.iter().flat_map(|node| [&node.client, &node.bridge, &node.http, &node.redis, &node.dynamodb]);
     let taken = addresses.map(|address| {
         TcpListener::bind(address).map_err(|cause| {
             let address = address.clone();

@@ -31,6 +31,8 @@ pub enum ServeError {
     Http(#[from] cartwheel_http::ListenError),
     #[error(transparent)]
     Redis(#[from] cartwheel_resp::ListenError),
+    #[error(transparent)]
+    DynamoDb(cartwheel_http::ListenError),
     /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
     Seed { seed: String, cause: Box<cartwheel_client::Error> },
@@ -83,6 +85,9 @@ impl ServeError {
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
                  empty directory: the node rebuilds from them before it serves reads."
+            }
+            Self::DynamoDb(_) => {
+                "Stop the process that uses this port, or set listen.dynamodb to another address, or to off."
             }
             Self::Redis(_) => {
                 "Stop the process that uses this port, or set listen.redis to another address, or to off."

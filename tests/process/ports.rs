@@ -33,7 +33,7 @@ fn take(first: u16, nodes: u16) -> bool {
     let Some(claim) = listen(first + BLOCK - 1) else {
         return false;
     };
-    let mut ports = (0..nodes).flat_map(|node| [0, 1, 2, 3].map(|port| first + 10 * node + port));
+    let mut ports = (0..nodes).flat_map(|node| [0, 1, 2, 3, 4].map(|port| first + 10 * node + port));
     let are_free = ports.all(|port| listen(port).is_some());
     if are_free {
         let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);

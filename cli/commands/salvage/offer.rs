@@ -75,7 +75,7 @@ impl Offers {
             return Err(OfferError::OtherType(lost.value_type));
         }
         let (record, (mut found, read)) = (Record::decode(record)?, self.read(policy, key).await?);
-        let now = WallTime(now_ms(&self.client));
+        let now = policy.time_of_expiry(WallTime(now_ms(&self.client)));
         offered.present = found.len();
         offered.expired = record.unseen(&read).filter(|version| version.has_expired(now)).count();
         let unseen = if policy.value_type == ValueType::Counter {

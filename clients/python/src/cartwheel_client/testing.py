@@ -13,8 +13,8 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-# The ports of a node: clients, other nodes, HTTP and Redis. The next node's ports are ten higher.
-_NODE_PORTS, _NODE_DISTANCE = 4, 10
+# A node's ports: clients, other nodes, HTTP, Redis and DynamoDB. The next node's are ten higher.
+_NODE_PORTS, _NODE_DISTANCE = 5, 10
 # Below the ports that the kernel gives to outgoing connections.
 _PORTS = "10000-30000"
 _PATIENCE = 120.0

@@ -1,0 +1,78 @@
+//! The items of a DynamoDB table as AWS exports and imports them: lines of DynamoDB JSON, in gzip files.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use cartwheel::table::TableSchema;
+use cartwheel_dynamodb::item_key;
+use cartwheel_items::{check_item, decode_item, encode_item};
+use flate2::read::MultiGzDecoder;
+use serde::Deserialize;
+use walkdir::WalkDir;
+
+use super::ItemValue;
+use super::json_lines::{BadLine, Entry};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Line {
+    #[serde(rename = "Item")]
+    item: serde_json::Value,
+}
+
+pub fn entry_of(line: &[u8], schema: &TableSchema) -> Result<Entry, BadLine> {
+    let bad = |cause: &dyn std::fmt::Display| BadLine::NoItem(cause.to_string());
+    let Line { item } = serde_json::from_slice(line).map_err(|cause| bad(&cause))?;
+    let item = decode_item(item.to_string().as_bytes()).map_err(|cause| bad(&cause))?;
+    check_item(&item, schema).map_err(|cause| bad(&cause))?;
+    let key = item_key(schema, &item).unwrap_or_default().to_vec();
+    Ok(Entry { key, value: ItemValue { bytes: encode_item(&item).into(), ..ItemValue::default() } })
+}
+
+/// The line of a stored item.
+pub fn line_of(item: &[u8]) -> Vec<u8> {
+    let mut line = b"{\"Item\":".to_vec();
+    // A native client may have stored JSON with line breaks, which can only be between its tokens.
+    line.extend(item.iter().filter(|byte| **byte != b'\n'));
+    line.extend(b"}\n");
+    line
+}
+
+/// The text of a gzip file, or of all files `*.json.gz` under a directory, in the order of their paths.
+pub struct GzipFiles {
+    paths: std::vec::IntoIter<PathBuf>,
+    file: Box<dyn Read + Send>,
+}
+
+impl GzipFiles {
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let mut paths = Vec::new();
+        for found in WalkDir::new(path).sort_by_file_name() {
+            let found = found?.into_path();
+            if !found.is_dir() && (found == path || found.to_string_lossy().ends_with(".json.gz")) {
+                paths.push(found);
+            }
+        }
+        if paths.is_empty() {
+            return Err(io::Error::other("it has no file *.json.gz: export the table in the format DynamoDB JSON"));
+        }
+        Ok(Self { paths: paths.into_iter(), file: Box::new(io::empty()) })
+    }
+}
+
+impl Read for GzipFiles {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let len = self.file.read(buffer)?;
+            if len > 0 || buffer.is_empty() {
+                return Ok(len);
+            }
+            let Some(path) = self.paths.next() else {
+                return Ok(0);
+            };
+            // The last line of a file may lack its line break.
+            self.file = Box::new(MultiGzDecoder::new(File::open(path)?).chain(&b"\n"[..]));
+        }
+    }
+}
