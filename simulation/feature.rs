@@ -39,6 +39,9 @@ pub enum Feature {
     /// Some operations on registers go over the Redis protocol, and operators change the number of their database.
     /// With `Transactions`, scripts and `MULTI` also append to keys of every Redis type.
     Redis,
+    /// Clients of the DynamoDB API write and read tables with indexes, which operators change; with `Expiry`, also their
+    /// time to live. With `Users`, operators change access keys. All this is refused until cluster version 2 is active.
+    DynamoDb,
     /// Nodes restart with an old or a new version, and with either of two secrets; operators run `cluster upgrade`.
     Upgrade,
     /// `bucket update`.
@@ -133,7 +136,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 13] = [
+const LATER_CHANCES: [(Feature, u64); 14] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -147,6 +150,7 @@ const LATER_CHANCES: [(Feature, u64); 13] = [
     (TailLatency, 15),
     (Replication, 60),
     (Transactions, 50),
+    (DynamoDb, 45),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];

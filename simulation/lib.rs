@@ -62,9 +62,9 @@ mod time;
 mod trace;
 
 pub use clients::{
-    ClientResult, Cluster, REDIS_PORT, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch,
-    RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, WriteJournal,
-    change_layouts, change_member, check_tail_latency, work,
+    Call, ClientResult, Cluster, DYNAMODB_PORT, Failure, REDIS_PORT, RecordedBucket, RecordedClient, RecordedDelete,
+    RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, Sdk,
+    WriteJournal, change_layouts, change_member, check_tail_latency, table_definition, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

@@ -10,8 +10,8 @@ use cartwheel::version::ConflictRule;
 use futures::future::{OptionFuture, join, try_join};
 
 use crate::clients::{
-    CLIENT_OF_COPY, ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, flood,
-    keep_copies, operate, probe, use_old_copy, work,
+    CLIENT_OF_COPY, ClientResult, Cluster, DYNAMODB_PORT, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal,
+    flood, keep_copies, operate, probe, use_old_copy, work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -126,6 +126,7 @@ fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulat
     let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
     let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), joining > 0 || dice.one_in(2));
     let has_redis = features.has(Feature::Redis);
+    let has_dynamodb = features.has(Feature::DynamoDb);
     let has_http = features.has(Feature::Http);
     let has_generations = features.has(Feature::Generations);
     // Peers detect a snapshot only if they have had an exchange with its node since.
@@ -146,6 +147,9 @@ fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulat
             }
             if has_redis {
                 config.listen.redis = format!("0.0.0.0:{REDIS_PORT}");
+            }
+            if has_dynamodb {
+                config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
             }
             if gossips_fast {
                 config.gossip.round_ms = GOSSIP_MS;

@@ -16,8 +16,12 @@ fn check_lists(all: &[ListTransaction]) -> Result<(), String> {
     let committed = committed(all)?;
     let orders = orders(all, &committed)?;
     let mut later = BTreeMap::<usize, BTreeSet<usize>>::new();
+    let blind = Vec::from_iter(committed.iter().map(|index| &all[*index]).filter(|own| own.reads.is_empty()));
     for &index in &committed {
         for (key, list) in &all[index].reads {
+            // A blind append that is lost has no place in its key's order.
+            let unseen = blind.iter().filter(|own| own.appends_to.contains(key) && !list.contains(&own.element));
+            later.entry(index).or_default().extend(unseen.map(|own| own.element as usize));
             if let Some(writer) = list.last() {
                 later.entry(*writer as usize).or_default().insert(index);
             }
@@ -132,6 +136,19 @@ mod tests {
     fn a_serial_history_passes() {
         let first = transaction(0, (0, 1), [&[], &[]], &["a", "b"]);
         assert_eq!(check_lists(&[first, transaction(1, (2, 3), [&[0], &[0]], &["a"])]), Ok(()));
+    }
+
+    #[test]
+    fn a_blind_append_shows_exactly_once_after_its_acknowledgement_and_never_after_its_refusal() {
+        let passes = |outcome, list: &[u64]| {
+            let mut append = ListTransaction { reads: Vec::new(), ..transaction(0, (0, 1), [&[], &[]], &["a"]) };
+            append.span.outcome = outcome;
+            check_lists(&[append, transaction(1, (2, 3), [list, &[]], &[])]).is_ok()
+        };
+        let lists: [&[u64]; 3] = [&[], &[0], &[0, 0]];
+        assert_eq!(lists.map(|list| passes(Outcome::Acknowledged, list)), [false, true, false]);
+        assert_eq!(lists.map(|list| passes(Outcome::Unknown, list)), [true, true, false]);
+        assert_eq!(lists.map(|list| passes(Outcome::Refused, list)), [true, false, false]);
     }
 
     #[test]

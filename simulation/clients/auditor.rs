@@ -12,6 +12,7 @@ use futures::stream::TryStreamExt;
 use super::bucket_sizes::compare_sizes;
 use super::cluster::{ClientResult, Cluster};
 use super::copies::compare_copies;
+use super::dynamodb::audit_tables;
 use super::final_reads::final_reads;
 use super::recorded::{RecordedClient, RecordedGet};
 use crate::history::BucketKey;
@@ -54,6 +55,7 @@ impl Auditor {
         }
         self.cluster.sleep(SETTLING).await;
         self.cluster.progress.all_is_read();
+        audit_tables(&self.cluster).await;
         for node in nodes.iter().copied() {
             let name = format!("auditor of node {node}");
             let client = self.cluster.named(&name).observer([node]).await;

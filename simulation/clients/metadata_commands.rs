@@ -108,6 +108,23 @@ impl MetadataCommands<'_> {
         self.record(what, Some((Setting::User(name), value)), None, self.client.change_user(name, edit)).await;
     }
 
+    /// No operator deletes the key's user, which would delete the key.
+    pub(super) async fn change_access_key(&self, dice: &mut Dice) {
+        let name = "shop";
+        let user = Setting::User(name);
+        if self.cluster.history.borrow().metadata.last().is_none_or(|(_, metadata)| user.of(metadata).is_none()) {
+            let add = self.client.change_user(name, UserEdit::Add { password: None, grants: Vec::new() });
+            self.record("command: user add", Some((user, Some(0))), None, add).await;
+        }
+        let id = *dice.pick(&["SIMULATEDACCESSKEY01", "SIMULATEDACCESSKEY02"]);
+        let (what, edit, value) = if dice.one_in(2) {
+            ("command: access key add", UserEdit::AddAccessKey { id: id.to_owned() }, Some(1))
+        } else {
+            ("command: access key delete", UserEdit::DeleteAccessKey { id: id.to_owned() }, Setting::ABSENT)
+        };
+        self.record(what, Some((Setting::AccessKey(id), value)), None, self.client.change_user(name, edit)).await;
+    }
+
     pub(super) async fn change_any_job(&self, dice: &mut Dice) {
         let number = self.cluster.seed + 3 * dice.below(JOBS_PER_RUN);
         let kind = JobKind::ALL[number as usize % JobKind::ALL.len()];

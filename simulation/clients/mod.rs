@@ -6,6 +6,7 @@ mod backups;
 mod bucket_sizes;
 mod cluster;
 mod copies;
+mod dynamodb;
 mod final_reads;
 mod greedy;
 mod http_client;
@@ -35,6 +36,7 @@ mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
+pub use dynamodb::{Call, DYNAMODB_PORT, Failure, Sdk, table_definition};
 pub(crate) use greedy::flood;
 pub(crate) use http_client::HTTP_PORT;
 pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};

@@ -10,6 +10,7 @@ use futures::future::{OptionFuture, join, join_all};
 
 use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
+use super::dynamodb::change_table;
 use super::layout_commands::{change_layout, change_replication};
 use super::metadata_commands::MetadataCommands;
 use super::recovery::recover;
@@ -22,7 +23,7 @@ use crate::progress::OldCopy;
 use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
-const COMMANDS: [(Feature, Duration); 11] = [
+const COMMANDS: [(Feature, Duration); 12] = [
     (Feature::BucketUpdates, millis(600)),
     (Feature::Truncations, secs(6)),
     (Feature::BucketDeletions, secs(8)),
@@ -34,6 +35,7 @@ const COMMANDS: [(Feature, Duration); 11] = [
     (Feature::Cancel, secs(6)),
     (Feature::Upgrade, secs(4)),
     (Feature::Redis, secs(6)),
+    (Feature::DynamoDb, secs(2)),
 ];
 
 /// The operators for each kind of command.
@@ -184,11 +186,13 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::BucketUpdates => commands.update_bucket(dice).await,
         Feature::Truncations => commands.truncate_bucket(dice).await,
         Feature::BucketDeletions => commands.delete_bucket(dice).await,
+        Feature::Users if features.has(Feature::DynamoDb) && dice.one_in(3) => commands.change_access_key(dice).await,
         Feature::Users => commands.change_user(dice).await,
         Feature::JobSettings => commands.change_any_job(dice).await,
         Feature::Inspection => inspect(cluster, client).await,
         Feature::Cancel => cancel().await,
         Feature::Redis => commands.renumber_database(features, dice).await,
+        Feature::DynamoDb => change_table(cluster, client, commands.load).await,
         Feature::Upgrade => _ = commands.upgrade().await,
         _ => {
             let committed = match feature {

@@ -5,10 +5,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::Condition;
 use cartwheel_client::{Context, Error, Written};
-use futures::future::{LocalBoxFuture, join, join_all};
+use futures::future::{LocalBoxFuture, OptionFuture, join_all, join3};
 use futures::{FutureExt, TryFutureExt};
 
 use super::cluster::{ClientResult, Cluster};
+use super::dynamodb;
 use super::http_client;
 use super::registers::Registers;
 use super::transactions::TransactionWorker;
@@ -41,6 +42,7 @@ pub(super) struct Workload {
     pub(super) has_conditions: bool,
     pub(super) has_http: bool,
     pub(super) has_redis: bool,
+    pub(super) has_dynamodb: bool,
     pub(super) has_transactions: bool,
     pub(super) rest_ms_max: u64,
     pub(super) until: Duration,
@@ -400,6 +402,7 @@ impl TypedLoad {
             has_updates: features.has(Feature::BucketUpdates),
             has_http: features.has(Feature::Http),
             has_redis: features.has(Feature::Redis),
+            has_dynamodb: features.has(Feature::DynamoDb),
             has_transactions: features.has(Feature::Transactions),
             has_conditions: features.has(Feature::Conditions),
             rest_ms_max: *dice.pick(if features.has(Feature::Generations) { &[1_000] } else { &[30, 100, 300] }),
@@ -418,7 +421,9 @@ impl TypedLoad {
             let cluster = cluster.named(format!("{}-transactions-{number}", cluster.name()));
             TransactionWorker::work(cluster, retry_policy, 2 * self.0.rest_ms_max, self.0.until, self.0.has_redis)
         });
-        join(join_all(workers), join_all(transactions)).await;
+        let of_tables = cluster.named(format!("{}-dynamodb", cluster.name()));
+        let tables = self.0.has_dynamodb.then(|| dynamodb::work(of_tables, &self.0, retry_policy));
+        join3(join_all(workers), join_all(transactions), OptionFuture::from(tables)).await;
         Ok(())
     }
 }

@@ -14,6 +14,7 @@ use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{NodeOptions, StartError, start};
 use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy, lua_interpreter};
+use cartwheel_dynamodb::{item_rules, start_indexer, start_port};
 use cartwheel_http::HttpServer;
 use cartwheel_resp::RespServer;
 use toml::Table;
@@ -156,6 +157,8 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
         started => started?,
     };
     http.iter().for_each(|http| http.serve(started.gateway.clone()));
+    start_indexer(&runtime, &started.gateway);
+    let dynamodb = start_port(&config, &runtime, &started.gateway).await?;
     let worker = lua_interpreter(&runtime.clock);
     let redis = RespServer::start(&config, runtime, &started.gateway, worker).await?;
     around.members.add(around.node, started.members.clone());
@@ -165,7 +168,7 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
         () = around.machine.stop.notified() => {}
         ended = inject_panics(&started, &life, &around) => return ended,
     }
-    if let Some(http) = http {
+    for http in http.into_iter().chain(dynamodb) {
         http.close().await;
     }
     if let Some(redis) = redis {
@@ -205,6 +208,7 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         },
         store: identity.store,
         bootstrap: Bootstrap::Implied,
+        item_rules: Some(item_rules()),
         extensions: around.extensions.iter().map(|(known, _)| known.clone()).collect(),
         shards: around.shards,
         record_cache_bytes,

@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The environment of a stranger on the host of a member. This function also starts the check of the stranger.
 ///
-/// The HTTP and Redis ports of a stranger are off: those protocols have no cluster id by which a client could refuse it.
+/// Its HTTP, Redis and DynamoDB ports are off: those protocols have no cluster id by which a client could refuse it.
 pub(super) fn in_place_of(member: &NodeEnvironment) -> NodeEnvironment {
     let seed = seed_of(member.seed, &format!("stranger on {} at {:?}", member.host, now()));
     // A sole member acknowledges writes. A stranger with peers sends its `Hello` to the members, at its peers' addresses.
@@ -34,6 +34,7 @@ pub(super) fn in_place_of(member: &NodeEnvironment) -> NodeEnvironment {
         configure_member(config);
         config.listen.http = "off".to_owned();
         config.listen.redis = "off".to_owned();
+        config.listen.dynamodb = "off".to_owned();
         config.cluster.id = OTHER_CLUSTER;
         config.cluster.secret = ContextSecret::new(OTHER_SECRET);
         config.cluster.members.retain(|peer| has_peers && peer.id != own.id);

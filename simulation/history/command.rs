@@ -16,6 +16,8 @@ pub enum Setting {
     Bucket(TypedBucket),
     /// Whether a user exists, and its role on [`GRANTED_BUCKET`].
     User(&'static str),
+    /// Whether a user has the access key with this id.
+    AccessKey(&'static str),
     /// Whether a job is paused.
     Paused(JobKind),
     /// The rate limit of a job.
@@ -52,6 +54,7 @@ impl Setting {
                 let role = metadata.users.get(name)?.roles.get(GRANTED_BUCKET);
                 Some(role.map_or(0, |role| *role as u64 + 1))
             }
+            Self::AccessKey(id) => metadata.users.with_access_key(id).map(|_| 1),
             Self::Database => {
                 let bucket = metadata.buckets.iter().find(|own| own.name == TypedBucket::Registers.name())?;
                 Self::of_database(bucket.redis_database)

@@ -10,7 +10,7 @@ pub struct ListTransaction {
     pub span: Span,
     /// The keys that the transaction has read or has a condition on, each with its list.
     pub reads: Vec<(String, Vec<u64>)>,
-    /// The keys to which the transaction appends its element. They are among `reads`, unless a Redis client has got no reply.
+    /// The keys to which the transaction appends its element. They are among `reads`, unless the append is blind.
     pub appends_to: Vec<String>,
     /// The index of the transaction in the history.
     pub element: u64,

@@ -5,6 +5,7 @@ mod clock_lag;
 mod command;
 mod damage;
 mod dropped_ids;
+mod items;
 mod json;
 mod lists;
 mod operation;
@@ -35,6 +36,7 @@ pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
 pub use damage::{LostFact, Rollback, UnsyncedLoss, WrongClock};
 pub use dropped_ids::DroppedIds;
+pub(crate) use items::{ItemWrite, expiry_of, readable_items};
 pub use json::json_lines;
 pub use lists::ListTransaction;
 pub use operation::{Asked, Ended};
@@ -42,8 +44,7 @@ pub use probe::{FailedProbe, WellOwners};
 pub use read::Read;
 pub use read::{Excerpt, Page};
 pub use register::{Does, Expects, RegisterCall, Told};
-pub(crate) use span::START;
-pub use span::{NEVER, Span};
+pub use span::{NEVER, START, Span};
 pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
 pub use write::ContextDigest;
 pub use write::{Outcome, Write};
@@ -71,7 +72,11 @@ pub struct History {
     pub register_calls: Vec<RegisterCall>,
     /// The appends to lists and the reads of lists, in the order in which they were recorded.
     pub list_transactions: Vec<ListTransaction>,
-    /// The keys of the workloads of transactions and queries.
+    /// The writes of the DynamoDB tables with indexes, in the order in which they were asked.
+    pub(crate) item_writes: Vec<ItemWrite>,
+    /// The DynamoDB tables whose creation was acknowledged, and which no operator deletes.
+    pub(crate) lasting_tables: BTreeSet<&'static str>,
+    /// The keys of the workloads of transactions, queries and DynamoDB tables.
     pub partitioned_keys: BTreeSet<BucketKey>,
     /// The keys of the typed workload.
     pub typed_keys: BTreeSet<BucketKey>,

@@ -7,7 +7,7 @@ use cartwheel_client::Error;
 use super::write::Outcome;
 
 /// The true time at the start of every run, since 1970.
-pub(crate) const START: Duration = Duration::from_secs(1_800_000_000);
+pub const START: Duration = Duration::from_secs(1_800_000_000);
 
 /// A time that no run reaches.
 pub const NEVER: Duration = Duration::MAX;

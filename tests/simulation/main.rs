@@ -11,6 +11,7 @@ mod data_types;
 mod deadlines;
 mod decommission;
 mod dying_clients;
+mod dynamodb;
 mod failing_extension;
 mod feeds;
 mod first_scenario;

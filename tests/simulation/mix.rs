@@ -25,6 +25,8 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("Operation::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
     ("Operation::Commands", "nodes send it for the clients of their Redis port"),
     ("Operation::TransactionStep", "nodes send it for the transactions that they coordinate"),
+    ("Operation::WriteItem", "nodes send it for the clients of their DynamoDB port"),
+    ("BucketEdit::Schema", "as Operation::WriteItem"),
     ("Transact.items.action.Store.attributes.metadata", "an intent keeps it in one piece with the content type"),
     ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
     ("StagedChange::RemoveWithData", "only a few runs in a thousand need it: operator_faults.rs"),

@@ -13,6 +13,7 @@ pub mod decommission;
 pub mod deletes;
 pub mod distant_zones;
 pub mod duplicate_nodes;
+pub mod dynamodb;
 pub mod failed_rebalances;
 pub mod fallbacks;
 pub mod feeds;

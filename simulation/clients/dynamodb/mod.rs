@@ -1,0 +1,39 @@
+//! The clients and operators of the DynamoDB API.
+
+mod audit;
+mod commands;
+mod items;
+mod lists;
+mod pages;
+mod sdk;
+mod tables;
+
+use super::cluster::Cluster;
+use super::typed_worker::Workload;
+use super::work::RetryPolicy;
+use crate::time::millis;
+
+pub(super) use audit::audit_tables;
+pub(super) use commands::change_table;
+pub use sdk::{Call, DYNAMODB_PORT, Failure, Sdk};
+pub use tables::table_definition;
+
+/// A call costs a connection, and an indexed write several writes, so this worker rests longer than the others.
+const REST_MS_MAX_LEAST: u64 = 150;
+
+pub(super) async fn work(cluster: Cluster, load: &Workload, retry_policy: RetryPolicy) {
+    let mut sdk = Sdk::unreliable(&cluster, retry_policy);
+    while cluster.now() < load.until {
+        let table = if sdk.dice.one_in(3) { tables::LISTS } else { tables::any_indexed(&mut sdk) };
+        if !tables::provide(&mut sdk, table).await {
+            cluster.sleep(millis(200)).await;
+        } else if table == tables::LISTS {
+            lists::step(&mut sdk).await;
+        } else if sdk.dice.one_in(4) {
+            pages::read_any(&mut sdk, table).await;
+        } else {
+            items::step(&mut sdk, table, load.short_ttl).await;
+        }
+        cluster.sleep(millis(sdk.dice.below(load.rest_ms_max.max(REST_MS_MAX_LEAST)))).await;
+    }
+}

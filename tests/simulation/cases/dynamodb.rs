@@ -1,0 +1,183 @@
+//! The retries, indexes and expiries of DynamoDB tables. The last look of each run compares the indexes with the table.
+
+use std::error::Error;
+
+use cartwheel::health::{Cause, Health, Observations};
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel_simulation::history::START;
+use cartwheel_simulation::{
+    ClientResult, Cluster, DYNAMODB_PORT, Failure, Fault, Sdk, Simulation, links, millis, secs, table_definition,
+};
+use futures::TryStreamExt;
+use futures::future::try_join_all;
+use serde_json::{Value, json};
+
+const TABLE: &str = "things";
+
+/// A retry at another node follows its first attempt at once, and another one after 300 writes of the item.
+pub fn retries(seed: u64) -> Simulation {
+    simulation(seed, "retries of an SDK").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let mut call = sdk.prepare("UpdateItem", &increment("calm"));
+        sdk.attempt(1, &mut call).await?;
+        sdk.attempt(2, &mut call).await?;
+        expect("the calm item", &get(&mut sdk, "calm").await?["hits"], &json!({"N": "1"}))?;
+
+        let mut call = sdk.prepare("UpdateItem", &increment("hot"));
+        sdk.attempt(1, &mut call).await?;
+        for _ in 0..30 {
+            try_join_all((0..10).map(async |_| Sdk::new(&cluster).call("UpdateItem", &increment("hot")).await)).await?;
+        }
+        if let Err(failure) = sdk.attempt(2, &mut call).await
+            && !failure.is("InternalServerError")
+        {
+            return Err(failure.into());
+        }
+        expect("the hot item", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "301"}))
+    })
+}
+
+/// The native protocol moves an item and deletes it, and so leaves its entries to the indexer.
+pub fn writes_without_entries(seed: u64) -> Simulation {
+    simulation(seed, "writes of items without their index entries").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        put(&mut sdk, 1, &item("a", "low")).await?;
+        let bucket = cluster.client().await.unrecorded().bucket(TABLE);
+        let key = bucket.keys().try_next().await?.ok_or("the table is empty")?;
+        bucket.replace(&key, item("a", "high").to_string()).await?;
+        cluster.sleep(secs(3)).await;
+        expect("the index", &scan_index(&mut sdk).await?["Items"], &json!([item("a", "high")]))?;
+        bucket.delete(&key).await?;
+        Ok(())
+    })
+}
+
+/// Items move at a distant node, and move back at a near one while the removals of their old entries are on their way.
+pub fn late_removals(seed: u64) -> Simulation {
+    const ITEMS: u64 = 16;
+    simulation(seed, "late removals of index entries")
+        .joining(1)
+        .client("alice", |cluster| async move {
+            let mut sdk = with_table(&cluster).await?;
+            let there_and_back = async |number: u64| {
+                let name = number.to_string();
+                let put_at = async |time, node, grade| {
+                    cluster.until(time).await;
+                    put(&mut Sdk::new(&cluster), node, &item(&name, grade)).await
+                };
+                // The distant node reads the item after five latencies, and its removal arrives after seven.
+                let moved = secs(7) + millis(100 * number);
+                let back = moved + millis(1_000 + 25 * number);
+                try_join_all([put_at(secs(4), 1, "low"), put_at(moved, 4, "high"), put_at(back, 1, "low")]).await
+            };
+            try_join_all((0..ITEMS).map(there_and_back)).await?;
+            cluster.sleep(secs(3)).await;
+            expect("the size of the index", &scan_index(&mut sdk).await?["Count"], &json!(ITEMS))
+        })
+        .at(secs(6), Fault::FixLatency(links(&[4], &[1, 2, 3]), millis(200)))
+}
+
+/// One item expires before the table's time to live is disabled, and the time of another one comes afterwards.
+pub fn disabled_time_to_live(seed: u64) -> Simulation {
+    simulation(seed, "a time to live that is disabled").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let ttl = |is_on: bool| {
+            json!({"TableName": TABLE, "TimeToLiveSpecification": {"AttributeName": "expires", "Enabled": is_on}})
+        };
+        let expiring = |name, second| {
+            let mut item = item(name, "low");
+            item["expires"] = json!({"N": (START + secs(second)).as_secs().to_string()});
+            item
+        };
+        sdk.call("UpdateTimeToLive", &ttl(true)).await?;
+        put(&mut sdk, 1, &expiring("early", 5)).await?;
+        put(&mut sdk, 1, &expiring("late", 10)).await?;
+        cluster.until(secs(8)).await;
+        expect("the early item", &get(&mut sdk, "early").await?, &Value::Null)?;
+        sdk.call("UpdateTimeToLive", &ttl(false)).await?;
+        cluster.until(secs(13)).await;
+        expect("the late item", &get(&mut sdk, "late").await?, &expiring("late", 10))
+    })
+}
+
+/// Two nodes of three are down for 40 seconds, so the indexer of the third can't read the table's feed.
+pub fn lagging_index(seed: u64) -> Simulation {
+    simulation(seed, "an index that lags")
+        .client("alice", |cluster| async move {
+            put(&mut with_table(&cluster).await?, 1, &item("a", "low")).await?;
+            cluster.until(secs(25)).await;
+            expect("the lagging indexes after 20 s", &lagging(&cluster, &[1]).await?, &json!([]))?;
+            cluster.until(secs(42)).await;
+            expect("the lagging indexes", &lagging(&cluster, &[1]).await?, &json!([{TABLE: ["by-colour"]}]))?;
+            cluster.until(secs(55)).await;
+            expect("the lagging indexes in the end", &lagging(&cluster, &[1, 2, 3]).await?, &json!([]))
+        })
+        .at(secs(5), Fault::Kill(vec![2, 3]))
+        .at(secs(45), Fault::Restart(vec![2, 3]))
+}
+
+/// The tables that `health` names by the statuses of these nodes, each with its indexes.
+async fn lagging(cluster: &Cluster, nodes: &[u64]) -> Result<Value, Box<dyn Error>> {
+    let mut statuses = Vec::new();
+    for node in nodes {
+        statuses.push(cluster.client_of([*node], 4).await.unrecorded().status().await?);
+    }
+    let client = cluster.client_of([1], 4).await.unrecorded().clone();
+    let (described, ring, buckets) = futures::try_join!(client.cluster(), client.ring(), client.buckets())?;
+    let seen = Observations { cluster: &described, ring: &ring, buckets: &buckets, statuses: &statuses };
+    let mut tables = Vec::new();
+    for cause in Health::of(&seen).causes {
+        if let Cause::LaggingIndexes(lagging) = cause {
+            tables.push(json!({lagging.table: lagging.indexes}));
+        }
+    }
+    Ok(tables.into())
+}
+
+fn simulation(seed: u64, name: &str) -> Simulation {
+    Simulation::from_seed(seed).named(name).step(millis(8)).configure(|config| {
+        config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
+        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
+        config.ring.partitions = 4;
+    })
+}
+
+async fn with_table(cluster: &Cluster) -> Result<Sdk<'_>, Failure> {
+    cluster.until(secs(3)).await;
+    let mut sdk = Sdk::new(cluster);
+    sdk.call("CreateTable", &table_definition(TABLE)).await?;
+    Ok(sdk)
+}
+
+fn key(name: &str) -> Value {
+    json!({"pk": {"S": name}, "sk": {"S": "1"}})
+}
+
+fn item(name: &str, grade: &str) -> Value {
+    json!({"pk": {"S": name}, "sk": {"S": "1"}, "colour": {"S": "red"}, "grade": {"S": grade}})
+}
+
+fn increment(name: &str) -> Value {
+    let one = json!({":one": {"N": "1"}});
+    json!({"TableName": TABLE, "Key": key(name), "UpdateExpression": "ADD hits :one", "ExpressionAttributeValues": one})
+}
+
+async fn put(sdk: &mut Sdk<'_>, node: u64, item: &Value) -> Result<Value, Failure> {
+    let mut call = sdk.prepare("PutItem", &json!({"TableName": TABLE, "Item": item}));
+    sdk.attempt(node, &mut call).await
+}
+
+async fn get(sdk: &mut Sdk<'_>, name: &str) -> Result<Value, Failure> {
+    Ok(sdk.call("GetItem", &json!({"TableName": TABLE, "Key": key(name)})).await?["Item"].take())
+}
+
+async fn scan_index(sdk: &mut Sdk<'_>) -> Result<Value, Failure> {
+    sdk.call("Scan", &json!({"TableName": TABLE, "IndexName": "by-colour"})).await
+}
+
+fn expect(subject: &str, found: &Value, expected: &Value) -> ClientResult {
+    if found != expected {
+        return Err(format!("{subject}: found {found}, not {expected}").into());
+    }
+    Ok(())
+}

@@ -1,0 +1,29 @@
+//! DynamoDB tables in cases that the random mix meets too seldom.
+
+use crate::cases::dynamodb::{disabled_time_to_live, lagging_index, late_removals, retries, writes_without_entries};
+use crate::seeds::assert_clean;
+
+#[test]
+fn a_retry_is_not_applied_twice_even_if_its_item_has_forgotten_the_first_attempt() {
+    assert_clean(retries);
+}
+
+#[test]
+fn the_indexer_adds_missing_entries_and_removes_stale_ones() {
+    assert_clean(writes_without_entries);
+}
+
+#[test]
+fn a_late_removal_spares_the_entry_of_an_item_that_has_moved_back() {
+    assert_clean(late_removals);
+}
+
+#[test]
+fn no_item_expires_after_the_time_to_live_of_its_table_is_disabled() {
+    assert_clean(disabled_time_to_live);
+}
+
+#[test]
+fn health_names_a_lagging_index_until_its_indexer_has_caught_up() {
+    assert_clean(lagging_index);
+}
