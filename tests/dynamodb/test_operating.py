@@ -1,0 +1,212 @@
+"""A table as a bucket: the commands, limits and metrics of an operator."""
+
+import gzip
+import json
+import re
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import boto3
+import pytest
+
+from sdk import ONE_ATTEMPT, by_id, connect, create_table, error_of, get, item, put, query_index, refused, scan, url_of
+from wire import eventually
+
+ITEMS = [item(number, color="red", total=number) for number in range(6)]
+
+
+@pytest.fixture
+def run(cluster):
+    """Runs a command at the node of `client`, which therefore knows its effect."""
+    return lambda *words: cluster.run(*map(str, words), f"--endpoint={cluster.endpoints[0]}", "--timeout=30s")
+
+
+def lines_of(items):
+    return "".join(json.dumps({"Item": one}) + "\n" for one in items)
+
+
+def test_an_import_brings_back_what_was_exported_before_a_truncation(run, client, table, tmp_path):
+    file = tmp_path / "orders.json"
+    binary = item("é/\n", color="red") | {"raw": {"B": b"\0\xff"}}
+    put(client, table, *ITEMS, binary)
+    run("export", table, file)
+    exported = by_id(json.loads(line)["Item"] for line in file.read_bytes().splitlines())
+    assert exported == [*ITEMS, binary | {"raw": {"B": "AP8="}}]
+
+    run("bucket", "truncate", table, "--yes")
+    assert scan(client, table) == query_index(client, table, "red") == []
+    put(client, table, item(0, color="blue"))
+    assert query_index(client, table, "blue") == [item(0, color="blue")]
+
+    run("import", table, file)
+    assert scan(client, table) == [*ITEMS, binary]
+    assert query_index(client, table, "blue") == []
+    eventually(lambda: query_index(client, table, "red") == [*ITEMS, binary])
+
+
+def test_an_import_reads_a_directory_in_the_layout_of_an_export_of_aws(run, client, table, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "manifest-summary.json").write_text('{"itemCount": 6}')
+    for name, items in (("a", ITEMS[:2]), ("b", []), ("c", ITEMS[2:])):
+        (tmp_path / f"data/{name}.json.gz").write_bytes(gzip.compress(lines_of(items).encode()))
+    run("import", table, tmp_path)
+    assert scan(client, table) == ITEMS
+    eventually(lambda: query_index(client, table, "red") == ITEMS)
+
+
+def test_an_import_names_each_bad_line_and_takes_the_others(run, client, table, tmp_path):
+    file = tmp_path / "orders.json"
+    bad = [{}, {"id": {"N": "1"}}, item(""), item("b", text="x" * 410_000), item("c") | {"n": {"N": "x"}}]
+    file.write_text(lines_of(ITEMS[:1]) + "no JSON\n" + lines_of(bad + ITEMS[1:]))
+    with pytest.raises(RuntimeError, match="exited with 3") as raised:
+        run("import", table, file)
+    assert sorted(re.findall(r"failed line (\d+)", str(raised.value))) == list("234567")
+    assert scan(client, table) == ITEMS
+
+
+def test_an_imported_item_with_an_index_key_of_another_type_is_not_in_the_index(cluster, client, table):
+    items = [item("a", color=7), item("b", color="7")]
+    cluster.run("import", table, "-", f"--endpoint={cluster.endpoints[0]}", "--timeout=30s", stdin=lines_of(items))
+    assert scan(client, table) == items
+    assert eventually(lambda: scan(client, table, IndexName="by-color")) == items[1:]
+
+
+def test_deletion_protection_also_holds_against_the_command_line(run, client):
+    table = create_table(client, DeletionProtectionEnabled=True)
+    put(client, table, *ITEMS)
+    with refused("ValidationException", "protect"):
+        client.delete_table(TableName=table)
+    for command in ("truncate", "delete"):
+        with pytest.raises(RuntimeError, match=r"deletion\s+protection"):
+            run("bucket", command, table, "--yes")
+    assert query_index(client, table, "red") == ITEMS
+
+    client.update_table(TableName=table, DeletionProtectionEnabled=False)
+    run("bucket", "delete", table, "--yes")
+    with refused("ResourceNotFoundException"):
+        get(client, table, 0)
+    eventually(lambda: table not in run("bucket", "list", "-o", "json"))
+
+
+def test_a_table_over_its_quota_refuses_new_items_and_serves_reads_and_deletes(run, cluster, table):
+    client = connect(url_of(cluster), config=ONE_ATTEMPT)
+    put(client, table, item("small"), *[item(number, text="x" * 2000) for number in range(10)])
+    run("bucket", "update", table, "--quota=1kB")
+
+    # Each node learns the size at a time of its own, so all requests are for one key, which has one proposer.
+    def create():
+        client.delete_item(TableName=table, Key=item("new"))
+        put(client, table, item("new"))
+
+    error = eventually(lambda: error_of(create))
+    assert error == "LimitExceededException"
+    with refused("LimitExceededException", "quota"):
+        client.transact_write_items(TransactItems=[{"Put": {"TableName": table, "Item": item("new")}}])
+    assert get(client, table, "new") is None
+    assert client.delete_item(TableName=table, Key=item("small"), ReturnValues="ALL_OLD")["Attributes"] == item("small")
+    run("bucket", "update", table, "--quota=none")
+    eventually(lambda: error_of(lambda: put(client, table, item("new"))) is None)
+
+
+def test_a_put_over_the_rate_limit_is_throttled_and_has_no_effect(run, cluster, table):
+    client = connect(url_of(cluster), config=ONE_ATTEMPT)
+    run("bucket", "update", table, "--rate-limit=2")
+    items = [item(number, color="red") for number in range(30)]
+    with ThreadPoolExecutor(10) as threads:
+        errors = list(threads.map(lambda one: error_of(lambda: put(client, table, one)), items))
+    assert set(errors) == {None, "ThrottlingException"}
+    run("bucket", "update", table, "--rate-limit=none")
+    stored = by_id(one for one, error in zip(items, errors, strict=True) if error is None)
+    assert scan(client, table) == query_index(client, table, "red") == stored
+
+
+def test_a_watch_prints_the_items_and_then_their_changes(run, client, table, tmp_path):
+    def changes():
+        lines = run("watch", table, "--once", f"--cursor-file={tmp_path / 'cursor'}").splitlines()
+        return [line.split("\t") for line in lines]
+
+    put(client, table, ITEMS[0])
+    kind, key, value = eventually(changes)[0]
+    assert (kind, json.loads(value)) == ("put", ITEMS[0])
+    client.delete_item(TableName=table, Key=item(0))
+    eventually(lambda: ["delete", key] in changes())
+
+
+def test_a_native_put_stores_only_a_valid_item_under_its_own_key(run, client, table):
+    put(client, table, ITEMS[0])
+    [key] = eventually(lambda: run("list", table).splitlines())
+    for value in ("milk", json.dumps(ITEMS[1])):
+        with pytest.raises(RuntimeError, match=r"exited with [23]: .*item"):
+            run("put", table, key, value)
+    assert scan(client, table) == [ITEMS[0]]
+    run("put", table, key, json.dumps(item(0, color="blue")))
+    eventually(lambda: query_index(client, table, "blue") == [item(0, color="blue")])
+    run("delete", table, key)
+    assert get(client, table, 0) is None
+
+
+def test_the_metrics_count_requests_by_operation_and_error(cluster, table):
+    def metric(pattern):
+        with urllib.request.urlopen(f"{cluster.http_urls[0]}/metrics", timeout=60) as reply:
+            text = reply.read().decode()
+        return [float(value) for value in re.findall(rf"\ncartwheel_dynamodb_{pattern}}} (.+)", text)]
+
+    def gets(error):
+        return sum(metric(f'requests_total.*operation="GetItem",error="{error}"'))
+
+    client = connect(url_of(cluster), config=ONE_ATTEMPT)
+    expected = (gets("none") + 3, gets("ResourceNotFoundException") + 1)
+    for key in "abc":
+        get(client, table, key)
+    with refused("ResourceNotFoundException"):
+        get(client, "missing", "a")
+    eventually(lambda: (gets("none"), gets("ResourceNotFoundException")) == expected)
+    assert len(metric("index_lag_seconds.*")) == 1
+
+
+def set_time_to_live(client, table, enabled):
+    specification = {"Enabled": enabled, "AttributeName": "expires"}
+    client.update_time_to_live(TableName=table, TimeToLiveSpecification=specification)
+
+
+def test_a_time_to_live_applies_to_the_items_that_exist(client, table):
+    now = int(time.time())
+    # DynamoDB ignores a time that is no number, or over five years ago.
+    kept = [item(key, color="red", expires=when) for key, when in enumerate((now + 3600, str(now), 1))]
+    put(client, table, *kept, *[item(when, color="red", expires=when) for when in (now - 60, now + 2)])
+    assert len(scan(client, table)) == 5
+    set_time_to_live(client, table, enabled=True)
+    eventually(lambda: scan(client, table) == kept)
+    assert query_index(client, table, "red") == kept
+
+
+def test_no_item_expires_after_the_time_to_live_is_disabled(client, table):
+    set_time_to_live(client, table, enabled=True)
+    expires = int(time.time()) + 10
+    put(client, table, item("a", color="red", expires=expires))
+    set_time_to_live(client, table, enabled=False)
+    eventually(lambda: time.time() > expires + 2)
+    assert scan(client, table) == query_index(client, table, "red") == [item("a", color="red", expires=expires)]
+
+
+def test_a_name_has_up_to_255_characters(run, client):
+    name = "Aa0_." * 51
+    with refused("ValidationException", "255"):
+        create_table(client, name + "a")
+    put(client, create_table(client, name), ITEMS[0])
+    client.transact_write_items(TransactItems=[{"Put": {"TableName": name, "Item": ITEMS[1]}}])
+    assert query_index(client, name, "red") == ITEMS[:2]
+    assert by_id(json.loads(line)["Item"] for line in run("export", name, "-").splitlines()) == ITEMS[:2]
+    client.delete_table(TableName=name)
+
+
+def test_streams_and_partiql_are_refused_by_name(cluster, client):
+    with refused("UnknownOperationException", "ExecuteStatement"):
+        client.execute_statement(Statement="SELECT * FROM orders")
+    with refused("UnknownOperationException", "ListStreams"):
+        boto3.client("dynamodbstreams", endpoint_url=url_of(cluster)).list_streams()
+    with refused("ValidationException", "Stream"):
+        create_table(client, "streamed", StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"})
+    with refused("ResourceNotFoundException"):
+        client.describe_table(TableName="streamed")

@@ -1,0 +1,70 @@
+"""boto3 with its default retries, behind a proxy that loses replies."""
+
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from lossy_proxy import LossyProxy
+from sdk import connect, error_of, get, increment, item, scan, url_of
+
+WRITERS = 4
+
+
+@pytest.fixture
+def urls(cluster):
+    return [url_of(cluster, node) for node in (1, 2, 3)]
+
+
+def write_through(proxy, calls, write):
+    """The results of `write(client, number)` for each number below `calls`."""
+    client = connect(proxy.url)
+    with proxy, ThreadPoolExecutor(WRITERS) as writers:
+        results = list(writers.map(lambda number: write(client, number), range(calls)))
+    assert proxy.losses.total() >= calls // 12
+    return results
+
+
+def put_if_absent(client, table, new):
+    return error_of(lambda: client.put_item(TableName=table, Item=new, ConditionExpression="attribute_not_exists(id)"))
+
+
+def test_a_counter_counts_no_call_twice(urls, client, table):
+    # More writes than an item remembers.
+    write_through(LossyProxy(urls), 300, lambda writer, _: writer.update_item(**increment(table, "a")))
+    assert get(client, table, "a") == item("a", hits=300)
+
+
+def test_a_counter_returns_each_number_once(urls, client, table):
+    update = increment(table, "a") | {"ReturnValues": "UPDATED_NEW"}
+    replies = write_through(LossyProxy(urls), 300, lambda writer, _: writer.update_item(**update))
+    assert sorted(int(reply["Attributes"]["hits"]["N"]) for reply in replies) == list(range(1, 301))
+    assert get(client, table, "a") == item("a", hits=300)
+
+
+def test_of_two_conditional_puts_the_one_that_was_applied_succeeds(urls, client, table):
+    items = [item(f"{number // 2:02}", writer=number) for number in range(160)]
+    errors = write_through(LossyProxy(urls), 160, lambda writer, number: put_if_absent(writer, table, items[number]))
+    assert Counter(errors) == {None: 80, "ConditionalCheckFailedException": 80}
+    assert scan(client, table) == [one for one, error in zip(items, errors, strict=True) if error is None]
+
+
+def test_a_transaction_is_applied_once(urls, client, table):
+    def transact(writer, number):
+        updates = [{"Update": increment(table, f"{side}{number % WRITERS}")} for side in "ab"]
+        writer.transact_write_items(TransactItems=updates)
+
+    write_through(LossyProxy(urls), 10 * WRITERS, transact)
+    assert [one["hits"] for one in scan(client, table)] == [{"N": "10"}] * 2 * WRITERS
+
+
+def test_without_the_invocation_id_a_counter_counts_each_lost_reply(urls, client, table):
+    proxy = LossyProxy(urls, strips_invocation_id=True)
+    write_through(proxy, 40, lambda writer, _: writer.update_item(**increment(table, "a")))
+    assert get(client, table, "a") == item("a", hits=40 + proxy.losses.total())
+
+
+def test_without_the_invocation_id_a_conditional_put_fails_on_its_own_first_attempt(urls, table):
+    proxy = LossyProxy(urls, strips_invocation_id=True)
+    errors = write_through(proxy, 40, lambda writer, number: put_if_absent(writer, table, item(number)))
+    assert errors.count("ConditionalCheckFailedException") == len(proxy.losses)
