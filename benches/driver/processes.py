@@ -95,14 +95,14 @@ class Process:
 
 
 def free_ports(nodes: int) -> range:
-    """The client ports of some nodes. The three ports after each, for the bridge, HTTP and Redis, are free too."""
+    """The client ports of some nodes. The four ports after each, for the bridge and other protocols, are free too."""
     while unused_ports:
         first = unused_ports.pop()
         ports = range(first, first + nodes * PORTS.step, PORTS.step)
         with suppress(OSError, ValueError):
             for port in ports[1:]:
                 unused_ports.remove(port)
-            for port, offset in product(ports, range(4)):
+            for port, offset in product(ports, range(5)):
                 socket.create_server(("127.0.0.1", port + offset)).close()
             return ports
     raise Failure("no port is free")

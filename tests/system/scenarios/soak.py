@@ -28,7 +28,7 @@ from validation.violations import until
 
 NODES, PATIENCE, MIB = 5, 300, 1 << 20
 # Small caches are full after the first cycle.
-SETTINGS = ("memory.budget=128MiB",)
+SETTINGS = ("memory.budget=128MiB", "listen.dynamodb=0.0.0.0:7404")
 # A cycle is a burst of faults and then a calm. Closing an origin takes about five GC rounds in a row, or 22 minutes,
 # and starts over when its node restarts or a fallback has records. A shorter run has no calm of that length.
 CALM_SHARE, JUDGED_MINUTES = 5 / 7, 140
@@ -134,7 +134,7 @@ def soak(cluster: Nodes, options: Namespace) -> None:
     nemesis = ChangingNemesis(cluster, (0.3, options.interval / 2), spared=1)
     load = MixedLoad(cluster.running_endpoints(), cluster.directory, options.rate, may_crash=True)
     samples, faults = Samples(cluster, load), schedule(options.faults)
-    with load.running(), in_background(partial(load.guard, partial(samples.record, options))):
+    with load.running(), load.with_tables(), in_background(partial(load.guard, partial(samples.record, options))):
         load.check()
         if options.lose_writes:
             cluster.run("bucket", "truncate", "ordered", "--yes")

@@ -17,6 +17,7 @@ from driver.processes import Failure, poll
 from background import in_background
 from traffic import feed
 from traffic.protocols import ERRORS, TIMEOUT, Http, Native, Redis
+from traffic.tables import IndexedItems, Invocations, Table
 from traffic.workloads import Counters, Elements, Sequence, Session, Sloppy, Values, Workload
 
 PATIENCE = 60
@@ -146,10 +147,11 @@ def workloads(endpoints: list[str], keys: int, protocols: dict[str, Callable[[],
 
 
 class MixedLoad(Load):
-    """Every kind of bucket, all three protocols, and a feed. A step is a write, mostly with the read before it."""
+    """Every kind of bucket, three protocols, and a feed. A step is a write, mostly with the read before it."""
 
     def __init__(self, endpoints: list[str], directory: Path, rate: int, may_crash: bool) -> None:
         super().__init__(directory)
+        self.table = partial(Table, endpoints=endpoints, may_crash=may_crash)
         protocols = {
             "native": lambda: Native(Client(endpoints, timeout=TIMEOUT).bucket("redis")),
             "http": partial(Http, endpoints, may_crash),
@@ -161,13 +163,26 @@ class MixedLoad(Load):
         for name, connect in protocols.items():
             self.threads.append((f"sequence-{name}", Lock(), partial(sequence.increment, connect())))
         self.works = [self.follow, *(partial(self.repeat, *thread) for thread in self.threads)]
-        self.pause = len(self.threads) / rate
+        self.rate = rate
         self.reader, self.cursor_bytes = feed.Reader(directory / "copy.db", endpoints), 0
         self.done, self.checked = Counter(), Counter()
         self.latencies: list[float] = []
 
+    @contextmanager
+    def with_tables(self) -> Iterator[None]:
+        """Adds the DynamoDB API, which needs cluster version 2, for the rest of a `running` block."""
+        added = [
+            IndexedItems("items", self.table("items").create("tag"), 2 * self.rate),
+            Invocations("invocations", self.table("invocations").create(), 2 * self.rate),
+        ]
+        threads = [(each.name, each.lock, each.step) for each in added]
+        self.workloads += added
+        self.threads += threads
+        with in_background(*(partial(self.guard, partial(self.repeat, *thread)) for thread in threads)):
+            yield
+
     def repeat(self, name: str, lock: Lock, step: Callable[[], None], stop: Event) -> None:
-        while not stop.wait(random.uniform(0, 2 * self.pause)):
+        while not stop.wait(random.uniform(0, 2 * len(self.threads) / self.rate)):
             with lock:
                 began = time.monotonic()
                 if self.attempt(name, step):

@@ -13,7 +13,7 @@ TIMEOUT = 5
 
 
 class ErrorReply(Exception):
-    """An error from the HTTP port or the Redis port."""
+    """An error from the HTTP, Redis or DynamoDB port."""
 
 
 ERRORS = (Error, ErrorReply, OSError, http.client.HTTPException)
@@ -42,7 +42,7 @@ class Native:
 
 
 class Port:
-    """A client of the bucket `redis`, with a connection to each node, over a protocol without retries of its own."""
+    """A client of one bucket, with a connection to each node, over a protocol without retries of its own."""
 
     def __init__(self, endpoints: list[str], may_crash: bool) -> None:
         self.addresses, self.connections = [address(endpoint) for endpoint in endpoints], {}

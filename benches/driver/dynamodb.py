@@ -1,0 +1,64 @@
+"""Requests of the DynamoDB API, signed with Signature Version 4."""
+
+import hmac
+import json
+import time
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import Any
+
+from .wrk import HOST, Request
+
+INDEX = "by-tag"
+
+
+@dataclass(frozen=True)
+class AccessKey:
+    """The default is for a port without TLS, which takes any key."""
+
+    id: str = "any"
+    secret: str = "any"
+
+    def sign(self, operation: str, **parameters: Any) -> Request:
+        """A request that is valid for 15 minutes, at any node."""
+        body = json.dumps(parameters, separators=(",", ":"))
+        date = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+        scope = f"{date[:8]}/us-east-1/dynamodb/aws4_request"
+        headers = {
+            "content-type": "application/x-amz-json-1.0",
+            "host": HOST,
+            "x-amz-date": date,
+            "x-amz-target": f"DynamoDB_20120810.{operation}",
+        }
+        names = ";".join(headers)
+        lines = [f"{name}:{value}" for name, value in headers.items()]
+        canonical = "\n".join(["POST", "/", "", *lines, "", names, sha256(body.encode()).hexdigest()])
+        signed = "\n".join(["AWS4-HMAC-SHA256", date, scope, sha256(canonical.encode()).hexdigest()])
+        digest = f"AWS4{self.secret}".encode()
+        for part in [*scope.split("/"), signed]:
+            digest = hmac.digest(digest, part.encode(), "sha256")
+        fields = f"Credential={self.id}/{scope}, SignedHeaders={names}, Signature={digest.hex()}"
+        return Request("POST", "/", headers | {"authorization": f"AWS4-HMAC-SHA256 {fields}"}, body)
+
+
+def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()) -> dict[str, Any]:
+    """The parameters of CreateTable. A key names one or two strings; `index_key` is that of the global index INDEX."""
+
+    def schema(names: tuple[str, ...]) -> list[dict[str, str]]:
+        return [{"AttributeName": name, "KeyType": kind} for name, kind in zip(names, ("HASH", "RANGE"), strict=False)]
+
+    parameters = {
+        "TableName": table,
+        "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": schema(key),
+        "AttributeDefinitions": [{"AttributeName": name, "AttributeType": "S"} for name in sorted({*key, *index_key})],
+    }
+    if index_key:
+        index = {"IndexName": INDEX, "KeySchema": schema(index_key), "Projection": {"ProjectionType": "ALL"}}
+        parameters["GlobalSecondaryIndexes"] = [index]
+    return parameters
+
+
+def strings(**attributes: object) -> dict[str, dict[str, str]]:
+    """An item or a key whose attributes are all strings."""
+    return {name: {"S": str(value)} for name, value in attributes.items()}
