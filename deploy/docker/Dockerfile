@@ -25,7 +25,7 @@ COPY --from=build /usr/local/bin/cartwheel /usr/local/bin/cartwheel
 USER 7400:7400
 WORKDIR /var/lib/cartwheel
 VOLUME /var/lib/cartwheel
-# Clients, other nodes, HTTP, Redis.
-EXPOSE 7400 7401 7402 7403
+# Clients, other nodes, HTTP, Redis, DynamoDB.
+EXPOSE 7400 7401 7402 7403 7404
 ENTRYPOINT ["cartwheel"]
 CMD ["serve", "--config", "/etc/cartwheel/cartwheel.toml"]

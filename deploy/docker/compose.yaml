@@ -14,6 +14,7 @@ x-node: &node
     init: { condition: service_completed_successfully }
   environment:
     CARTWHEEL_LISTEN__REDIS: 0.0.0.0:7403
+    CARTWHEEL_LISTEN__DYNAMODB: 0.0.0.0:7404
   # The node sizes its caches by this limit.
   mem_limit: 1g
   ulimits:
@@ -56,17 +57,17 @@ services:
 
   node-1:
     <<: *node
-    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402", "127.0.0.1:7403:7403"]
+    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402", "127.0.0.1:7403:7403", "127.0.0.1:7404:7404"]
     volumes: ["config-1:/etc/cartwheel:ro", "data-1:/var/lib/cartwheel"]
 
   node-2:
     <<: *node
-    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402", "127.0.0.1:7413:7403"]
+    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402", "127.0.0.1:7413:7403", "127.0.0.1:7414:7404"]
     volumes: ["config-2:/etc/cartwheel:ro", "data-2:/var/lib/cartwheel"]
 
   node-3:
     <<: *node
-    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402", "127.0.0.1:7423:7403"]
+    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402", "127.0.0.1:7423:7403", "127.0.0.1:7424:7404"]
     volumes: ["config-3:/etc/cartwheel:ro", "data-3:/var/lib/cartwheel"]
 
   # The command line, as the user admin: docker compose run --rm cli health

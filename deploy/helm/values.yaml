@@ -53,9 +53,13 @@ redis:
   # The Redis protocol on port 7403, with TLS.
   enabled: false
 
+dynamodb:
+  # The DynamoDB API on port 7404, with TLS.
+  enabled: false
+
 networkPolicy:
   enabled: true
-  # The peers that may reach the client, HTTP and Redis ports: by default all pods of the namespace.
+  # The peers that may reach the client, HTTP, Redis and DynamoDB ports: by default all pods of the namespace.
   clients:
     - podSelector: {}
   # The peers that may reach the HTTP port if podMonitor is enabled.

@@ -146,6 +146,14 @@ groups:
           summary: "{{ $labels.node }} can't resolve {{ $value }} abandoned transactions, whose keys are blocked."
           runbook: docs/MONITORING.md#cartwheeltransactionsstuck
 
+      - alert: CartwheelIndexLagging
+        expr: cartwheel_dynamodb_index_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The indexer of {{ $labels.node }} has been behind a table for {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelindexlagging
+
       - alert: CartwheelDiskLow
         expr: |
           cartwheel_disk_free_bytes < 2 * cartwheel_disk_reserve_bytes

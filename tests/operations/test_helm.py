@@ -21,6 +21,7 @@ MOST = LEAST | {
     "settings": {"repair": {"hint_bytes_max": 1 << 31}, "listen": {"drain_ms": 9000}, "memory": {"budget": "60%"}},
     "storage": {"className": "ssd"},
     "redis": {"enabled": True},
+    "dynamodb": {"enabled": True},
     "networkPolicy": {"clients": []},
     "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
     "backup": {"enabled": True, "target": "/backups/shop", "claim": "backups", "envSecret": "s3", **POD},
@@ -72,6 +73,15 @@ def test_the_default_image_has_the_version_of_the_program():
 def test_an_empty_list_of_clients_does_not_admit_everyone():
     [policy] = render(MOST, "NetworkPolicy")
     assert all(rule["from"] for rule in policy["spec"]["ingress"])
+
+
+@pytest.mark.parametrize(("protocol", "port"), [("redis", "7403"), ("dynamodb", "7404")])
+def test_an_optional_port_is_opened_everywhere_or_nowhere(protocol, port):
+    def kinds(values):
+        return {each["kind"] for each in render(values) if re.search(rf"\b{port}\b", json.dumps(each))}
+
+    assert kinds(LEAST) == set()
+    assert kinds(LEAST | {protocol: {"enabled": True}}) == {"ConfigMap", "StatefulSet", "Service", "NetworkPolicy"}
 
 
 def test_flags_reach_all_nodes_or_one_node():
@@ -156,6 +166,7 @@ def test_the_schema_has_each_section_of_the_settings():
         (LEAST | {"storage": {"classname": "ssd"}}, "classname"),
         (LEAST | {"storage": {"size": "50GB"}}, "storage.size"),
         (LEAST | {"redis": {"enabled": "false"}}, "redis.enabled"),
+        (LEAST | {"dynamodb": {"enabled": "false"}}, "dynamodb.enabled"),
         (LEAST | {"settings": {"repairs": {"interval_ms": 1000}}}, "repairs"),
     ],
 )

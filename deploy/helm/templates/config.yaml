@@ -38,6 +38,9 @@ data:
     {{- if $.Values.redis.enabled }}
     listen.redis = "0.0.0.0:7403"
     {{- end }}
+    {{- if $.Values.dynamodb.enabled }}
+    listen.dynamodb = "0.0.0.0:7404"
+    {{- end }}
     tls.ca = "ca.crt"
     tls.certificate = "node.crt"
     tls.key = "node.key"

@@ -28,7 +28,7 @@ spec:
     {{- end }}
     {{- with .Values.networkPolicy.clients }}
     - from: {{ toJson . }}
-      ports: [{ port: 7400 }, { port: 7402 }{{ if $.Values.redis.enabled }}, { port: 7403 }{{ end }}]
+      ports: [{ port: 7400 }, { port: 7402 }{{ if $.Values.redis.enabled }}, { port: 7403 }{{ end }}{{ if $.Values.dynamodb.enabled }}, { port: 7404 }{{ end }}]
     {{- end }}
     {{- if and .Values.podMonitor.enabled .Values.networkPolicy.monitors }}
     - from: {{ toJson .Values.networkPolicy.monitors }}

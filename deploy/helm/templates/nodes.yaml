@@ -108,6 +108,9 @@ spec:
             {{- if $.Values.redis.enabled }}
             - { name: redis, containerPort: 7403 }
             {{- end }}
+            {{- if $.Values.dynamodb.enabled }}
+            - { name: dynamodb, containerPort: 7404 }
+            {{- end }}
           # Ten minutes to replay the log.
           startupProbe:
             httpGet: { path: /health/live, port: https, scheme: HTTPS }

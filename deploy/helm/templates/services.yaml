@@ -13,7 +13,7 @@ spec:
     - { name: client, port: 7400 }
     - { name: bridge, port: 7401 }
 ---
-# HTTP and Redis clients know one address, which must lead only to ready nodes.
+# HTTP, Redis and DynamoDB clients know one address, which must lead only to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,4 +25,7 @@ spec:
     - { name: https, port: 7402 }
     {{- if .Values.redis.enabled }}
     - { name: redis, port: 7403 }
+    {{- end }}
+    {{- if .Values.dynamodb.enabled }}
+    - { name: dynamodb, port: 7404 }
     {{- end }}
