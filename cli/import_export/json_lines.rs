@@ -27,8 +27,7 @@ expires_ms is in milliseconds since 1970, or 0 for never; without it, the bucket
 Consecutive lines of one key are its siblings. If the key occurs again later in an import, the later
 lines replace the earlier ones.
 
-For a DynamoDB table, a line is an item as AWS exports it:
-  {"Item":{"id":{"S":"7"},"total":{"N":"12.5"}}}
+For a DynamoDB table, a line is an item as AWS exports it, such as {"Item":{"id":{"S":"7"}}}.
 Its import also reads a gzip file, or a directory with files *.json.gz."#;
 
 /// One value with its key.
