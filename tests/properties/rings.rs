@@ -167,5 +167,5 @@ fn an_unknown_bucket_is_refused_with_the_beginning_of_its_name() {
     let ring = Ring::new(Arc::new(Layout::first(vec![member(1)], 4)), []);
     let refused = ring.locate(&"é".repeat(1_000_000), &Bytes::from_static(b"key"));
     let Err(RequestError::UnknownBucket { name }) = refused else { panic!("{refused:?}") };
-    assert!(name.len() < 200);
+    assert_eq!(name.chars().count(), cartwheel::limits::BUCKET_NAME_LEN_MAX);
 }
