@@ -104,8 +104,10 @@ impl<'a> PagedRead<'a> {
                 cluster.fail(format!("the {operation} {request} of {span:?} {fault}: {page} after {}", json!(items)));
                 return None;
             }
-            for item in elements(&page["Items"]).iter().filter(|_| self.table == GOODS) {
-                check_item(cluster, &tables::key_of(item), item, span);
+            if self.table == GOODS {
+                for item in elements(&page["Items"]) {
+                    check_item(cluster, &tables::key_of(item), item, span);
+                }
             }
             let Some(last) = page.get("LastEvaluatedKey") else {
                 self.check_omissions(cluster, &items, Span { asked, ..span });
