@@ -85,7 +85,7 @@ impl<'a> Session<'a> {
         Self { has_token: true, ..Self::new(self.gateway, self.caller.as_node(), &|| false) }
     }
 
-    /// Refuses a write whose client has given up, and may have sent a later write.
+    /// Refuses a write whose client has disconnected, and may have sent a later write.
     pub fn check_client(&self) -> Result<(), RequestError> {
         if (self.has_left)() { Err(cartwheel_actors::KeyError::ClientLeft.into()) } else { Ok(()) }
     }
