@@ -6,6 +6,7 @@ use bytes::{Buf, Bytes};
 
 use super::ballot::{Ballot, Round};
 use super::dedup::DedupEntries;
+use super::dedup_history::DedupHistories;
 use super::intent::{IntendedWrite, Intent};
 use super::item::TableRules;
 use super::operation::{Applied, Change, Operation, Outcome, TransactionChange, Verdict};
@@ -119,6 +120,16 @@ impl Register {
             replies: None,
             len_near_limit: None,
         })
+    }
+
+    /// Adds the dedup entries to the history of the register's stored key.
+    pub(crate) fn note_entries(&self, key: &[u8], histories: &mut DedupHistories) {
+        histories.follow(key, &self.entries);
+    }
+
+    /// Looks up the retries of a proposal whose dedup entries may be evicted.
+    pub(crate) fn recall_entries(&mut self, key: &[u8], histories: &mut DedupHistories, proposal: &Proposal) {
+        histories.recall(key, &mut self.entries, &proposal.operations);
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {

@@ -5,6 +5,8 @@
 //!     | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
 //! ```
 
+use std::collections::BTreeSet;
+
 use bytes::{Buf, BufMut, Bytes};
 
 use super::item::ItemReply;
@@ -24,7 +26,7 @@ const ENTRIES_MAX: usize = 1024;
 /// The most entries that are kept because they are recent: 2 kB.
 const RECENT_ENTRIES_MAX: usize = 64;
 
-/// The same for an item of a table: 8 kB. An SDK's retry has no stamp, so any recent eviction refuses it.
+/// The same for an item of a table: 8 kB. Its owners keep the earlier entries in memory.
 const RECENT_ITEM_ENTRIES_MAX: usize = 256;
 
 /// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
@@ -36,7 +38,18 @@ const FAILOVER_MS: u64 = 3_000;
 /// The longest Redis replies that are kept, and only for the last entry. They may hold the old value.
 const REPLIES_LEN_MAX: usize = 4096;
 
-const ENTRY_LEN: usize = 33;
+pub(super) const ENTRY_LEN: usize = 33;
+
+pub(super) type Entry = [u8; ENTRY_LEN];
+
+/// What the history of a hot item knows of some requests of one batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Recalled {
+    pub ids: BTreeSet<u64>,
+    pub entries: Vec<Entry>,
+    /// The highest stamp of an entry that the history lacks too.
+    pub forgotten: Stamp,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DedupEntries {
@@ -45,8 +58,10 @@ pub(super) struct DedupEntries {
     /// The highest stamp of a repeat.
     repeated: Stamp,
     /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
-    entries: Vec<[u8; ENTRY_LEN]>,
+    entries: Vec<Entry>,
     replies: Vec<u8>,
+    /// No part of the record.
+    recalled: Option<Box<Recalled>>,
 }
 
 impl DedupEntries {
@@ -57,7 +72,7 @@ impl DedupEntries {
         let replies = bytes.split_off(..usize::from(len))?.to_vec();
         let mut entries = Vec::with_capacity(bytes.len() / ENTRY_LEN + 1);
         entries.extend_from_slice(bytes.as_chunks().0);
-        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies })
+        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies, recalled: None })
     }
 
     /// The encoded entries, after the version of their register.
@@ -71,10 +86,37 @@ impl DedupEntries {
         self.entries.len()
     }
 
+    pub(super) fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    pub(super) fn evicted(&self) -> Stamp {
+        self.evicted
+    }
+
+    /// The ids of the writes that only an evicted entry could answer.
+    pub(super) fn ids_in_doubt(&self, operations: &[Operation]) -> BTreeSet<u64> {
+        let mut ids = BTreeSet::new();
+        for operation in operations {
+            if operation.is_write() && self.may_have_evicted(operation) && self.find(operation).is_none() {
+                ids.insert(u64::from_be_bytes(short_id(operation)));
+            }
+        }
+        ids
+    }
+
+    pub(super) fn set_recalled(&mut self, recalled: Recalled) {
+        self.recalled = Some(Box::new(recalled));
+    }
+
     /// The verdict, the version and the kept replies of an earlier attempt.
     pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64, Option<Bytes>)> {
         let id = short_id(operation);
-        let mut rest = &self.entries.iter().find(|entry| entry[..8] == id)?[16..];
+        let entry = match self.entries.iter().find(|entry| entry[..8] == id) {
+            Some(entry) => entry,
+            None => self.recalled.as_ref()?.entries.iter().find(|entry| entry[..8] == id)?,
+        };
+        let mut rest = &entry[16..];
         let version = rest.get_u64();
         let verdict = match (rest.get_u8(), rest.get_i64()) {
             (0, total) => Verdict::Changed(total),
@@ -102,6 +144,12 @@ impl DedupEntries {
 
     /// Whether another attempt of an operation without an entry may have had an entry that is evicted.
     pub(super) fn may_have_evicted(&self, operation: &Operation) -> bool {
+        if let Some(recalled) = &self.recalled
+            && recalled.ids.contains(&u64::from_be_bytes(short_id(operation)))
+            && operation.earliest_stamp() > recalled.forgotten
+        {
+            return false;
+        }
         let may_follow_a_repeat =
             operation.stamp <= self.repeated && !failpoints::is_planted(PlantedBug::IgnoreRepeatStamp);
         (operation.is_repeat || may_follow_a_repeat)
@@ -208,7 +256,15 @@ impl DedupEntries {
     }
 }
 
-fn stamp(entry: &[u8; ENTRY_LEN]) -> Stamp {
+pub(super) fn id_of(entry: &Entry) -> u64 {
+    (&entry[..]).get_u64()
+}
+
+pub(super) fn version_of(entry: &Entry) -> u64 {
+    (&entry[16..]).get_u64()
+}
+
+pub(super) fn stamp(entry: &Entry) -> Stamp {
     Stamp((&entry[8..]).get_u64())
 }
 

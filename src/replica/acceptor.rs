@@ -14,7 +14,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+    self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -241,6 +241,14 @@ impl<A: Clone> Replica<A> {
     /// Stores an accepted record, and replies once it is synced.
     fn vote(&mut self, command: &Command<A>, found: &Found, record: Bytes, ballot: Ballot, effects: &mut Effects<A>) {
         let slice = command.key.slice();
+        // The replica does not know which partitioned buckets are tables.
+        if record.len() >= DedupHistories::RECORD_LEN_MIN
+            && command.key.bucket().is_partitioned()
+            && let Ok(decoded) = Record::decode_unchecked(&record)
+            && let Some(register) = Register::of(&decoded)
+        {
+            register.note_entries(command.key.as_bytes(), &mut self.dedup_histories);
+        }
         let record = Record::with_vote(record, self.promises().may_vote(slice));
         let change = Change { replaced: found.replaced(), expiry: found.expiry(), record };
         let reply = ReplicaReply::Acceptor(AcceptorReply::Granted(self.promises().standing(slice), ballot.round()));
@@ -280,6 +288,9 @@ impl<A: Clone> Replica<A> {
         // The merge would drop the new version in favour of a later round's.
         self.refuse_unless(record.stamp().0 <= before.0, slice)?;
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
+        if proposal.table.is_some() {
+            state.recall_entries(command.key.as_bytes(), &mut self.dedup_histories, proposal);
+        }
         let outcomes = register::apply(&mut state, proposal, before);
         if state.starts_lease && proposal.pulled.is_none() {
             // The pull brings the clocks of a quorum, and the batch is applied again.

@@ -26,6 +26,7 @@ use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
+use crate::register::DedupHistories;
 use crate::store::{
     Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
@@ -43,6 +44,7 @@ pub struct Replica<A> {
     write_peeks: Peeks,
     pub(super) large_reads: LargeReads<A>,
     pub(super) holds: Holds<A>,
+    pub(super) dedup_histories: DedupHistories,
     /// The verified time for the replies to pulls, or [`WallTime::UNKNOWN`].
     pub(super) verified_time: WallTime,
     failed: Option<StoreError>,
@@ -59,6 +61,7 @@ impl<A: Clone> Replica<A> {
             write_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             holds: Holds::default(),
+            dedup_histories: DedupHistories::default(),
             verified_time: WallTime::UNKNOWN,
             failed: None,
         }
