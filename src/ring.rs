@@ -85,7 +85,7 @@ impl Ring {
         let deleted = &layout.state().epoch.metadata.deleted;
         let is_kept = |own: &&Arc<Bucket>| !before.contains(&own.id) && !deleted.contains(&own.id);
         let kept: Vec<_> = self.buckets().filter(is_kept).map(|bucket| self.set_policy(bucket).clone()).collect();
-        let buckets = layout.state().epoch.metadata.buckets.clone();
+        let buckets = layout.state().epoch.metadata.buckets.to_vec();
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
         let emptied = self.emptied.iter().filter(|(id, _)| ring.names.contains_key(id));
         ring.emptied = emptied.map(|(id, at)| (*id, *at)).collect();

@@ -216,7 +216,7 @@ impl<'a> LostStore<'a> {
         let key = Bytes::from_static(LayoutState::KEY);
         for (_, layout) in self.scan(Family::Meta, &key, &successor(&key))? {
             let layout = LayoutState::parse(&layout).map_err(|cause| refused(self.path, cause))?;
-            buckets.extend(layout.epoch.metadata.buckets);
+            buckets.extend(layout.epoch.metadata.buckets.to_vec());
             deleted.extend(layout.epoch.metadata.deleted);
         }
         Ok((buckets, deleted))

@@ -18,7 +18,7 @@ use crate::message::encode_stored;
 pub struct MetadataDelta {
     /// The revision that the delta applies to.
     pub after: Revision,
-    /// The hash of the resulting epoch, as nodes store it.
+    /// The hash of the resulting epoch, with the ids of its buckets in place of their policies.
     checksum: u64,
     buckets: Vec<Piece<Bucket>>,
     deleted: Vec<Piece<BucketId>>,
@@ -51,20 +51,23 @@ impl MetadataDelta {
         if next.number != base.number || next.after != base.revision() {
             return None;
         }
-        let (old, mut rest) = (&base.metadata, next.metadata.clone());
+        let old = &base.metadata;
+        let mut outline = next.clone();
+        let buckets = std::mem::take(&mut outline.metadata.buckets);
+        let mut rest = outline.metadata.clone();
         let users = std::mem::take(&mut rest.users);
         let delta = Self {
             after: next.after,
-            checksum: checksum(next),
-            buckets: pieces(&old.buckets, std::mem::take(&mut rest.buckets)),
-            deleted: pieces(&old.deleted, std::mem::take(&mut rest.deleted)),
-            feeds: pieces(&old.feeds, std::mem::take(&mut rest.feeds)),
-            commands: pieces(&old.commands, std::mem::take(&mut rest.commands)),
+            checksum: checksum(&outline, &buckets),
+            buckets: pieces(&old.buckets, &buckets),
+            deleted: pieces(&old.deleted, &std::mem::take(&mut rest.deleted)),
+            feeds: pieces(&old.feeds, &std::mem::take(&mut rest.feeds)),
+            commands: pieces(&old.commands, &std::mem::take(&mut rest.commands)),
             users: (users != old.users).then_some(users),
             rest,
             staged_replication: next.staged_replication.clone(),
         };
-        delta.apply(base).map(|_| delta)
+        (delta.outline_after(base)? == outline).then_some(delta)
     }
 
     /// The successor of `base`; `None` unless `base` is the epoch that the delta was made from.
@@ -72,9 +75,19 @@ impl MetadataDelta {
         if base.revision() != self.after {
             return None;
         }
+        let mut next = self.outline_after(base)?;
+        let buckets = joined(&base.metadata.buckets, &self.buckets)?;
+        if checksum(&next, &buckets) != self.checksum {
+            return None;
+        }
+        next.metadata.buckets = buckets.into();
+        Some(next)
+    }
+
+    /// The successor of `base` without its buckets.
+    fn outline_after(&self, base: &Epoch) -> Option<Epoch> {
         let old = &base.metadata;
         let metadata = Metadata {
-            buckets: joined(&old.buckets, &self.buckets)?,
             deleted: joined(&old.deleted, &self.deleted)?,
             feeds: joined(&old.feeds, &self.feeds)?,
             commands: joined(&old.commands, &self.commands)?,
@@ -82,20 +95,22 @@ impl MetadataDelta {
             ..self.rest.clone()
         };
         let staged_replication = self.staged_replication.clone();
-        let next = Epoch { after: self.after, metadata, staged_replication, ..base.clone() };
-        (checksum(&next) == self.checksum).then_some(next)
+        Some(Epoch { after: self.after, metadata, staged_replication, ..base.clone() })
     }
 }
 
-fn checksum(epoch: &Epoch) -> u64 {
-    xxh3_64(&encode_stored(epoch))
+/// The policies of thousands of tables take megabytes. Two histories with the same revision differ in the outline
+/// too: in their lineages, the random ids of their commands, or the backups that they restore.
+fn checksum(outline: &Epoch, buckets: &[Bucket]) -> u64 {
+    let ids = Vec::from_iter(buckets.iter().map(|bucket| bucket.id));
+    xxh3_64(&encode_stored(&(outline, ids)))
 }
 
-fn pieces<T: PartialEq>(mut old: &[T], new: Vec<T>) -> Vec<Piece<T>> {
+fn pieces<T: Clone + PartialEq>(mut old: &[T], new: &[T]) -> Vec<Piece<T>> {
     let mut pieces = Vec::new();
     for item in new {
-        let Some(skipped) = old.iter().position(|known| *known == item) else {
-            pieces.push(Piece::New(item));
+        let Some(skipped) = old.iter().position(|known| known == item) else {
+            pieces.push(Piece::New(item.clone()));
             continue;
         };
         old = &old[skipped + 1..];
@@ -129,7 +144,7 @@ mod tests {
     fn with_buckets(count: u32) -> Epoch {
         let bucket = |id: u32| Bucket { id: BucketId(id), name: format!("bucket-{id}"), ..Bucket::default_bucket(3) };
         Epoch::first(Vec::new(), 8).revised(|metadata| {
-            metadata.buckets = (1..=count).map(bucket).collect();
+            metadata.buckets = Vec::from_iter((1..=count).map(bucket)).into();
             metadata.commands = (1..=256).map(|request| request << 40).collect();
         })
     }
@@ -155,7 +170,10 @@ mod tests {
         let base = with_buckets(3);
         let next = base.revised(|metadata| metadata.last_backup_ms = 1);
         let delta = MetadataDelta::between(&base, &next).unwrap();
-        for other in [with_buckets(2), Epoch { owners: Vec::new(), ..base.clone() }, next.clone()] {
+        let mut rival = base.clone();
+        rival.metadata.buckets[0].quota_bytes = 7;
+        rival.metadata.commands[255] = 7;
+        for other in [rival, with_buckets(2), Epoch { owners: Vec::new(), ..base.clone() }, next.clone()] {
             assert_eq!(delta.apply(&other), None);
         }
         assert_eq!(MetadataDelta::between(&base, &Epoch { owners: Vec::new(), ..next }), None);

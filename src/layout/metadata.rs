@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::shared_buckets::SharedBuckets;
 use crate::auth::Users;
 use crate::background::JobSettings;
-use crate::bucket::Bucket;
 use crate::key::BucketId;
 use crate::limits::DELETED_BUCKETS_MAX;
 
@@ -15,7 +15,7 @@ pub struct Metadata {
     /// The number of metadata changes since the cluster was founded. Metadata with a higher revision always wins.
     pub revision: u32,
     /// All buckets but an unchanged default one, in the order of their creation.
-    pub buckets: Vec<Bucket>,
+    pub buckets: SharedBuckets,
     /// Pauses and rate limits of background jobs.
     pub jobs: JobSettings,
     pub users: Users,
@@ -67,7 +67,7 @@ impl Default for Metadata {
     fn default() -> Self {
         Self {
             revision: 0,
-            buckets: Vec::new(),
+            buckets: SharedBuckets::default(),
             jobs: JobSettings::default(),
             users: Users::default(),
             deleted: Vec::new(),

@@ -15,6 +15,7 @@ mod lineage;
 mod partitions;
 pub mod paxos;
 mod placement;
+mod shared_buckets;
 mod zoning;
 
 use std::collections::BTreeSet;
@@ -41,6 +42,7 @@ pub use lineage::Lineage;
 pub use metadata::{FeedState, Metadata};
 pub use partitions::{has_outgrown, partitions_for};
 pub use placement::{Placement, PreferenceList};
+pub use shared_buckets::SharedBuckets;
 
 /// A layout as nodes store and exchange it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

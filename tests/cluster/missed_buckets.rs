@@ -35,7 +35,7 @@ async fn missed_by_the_third(cluster: &Cluster, n: u8) {
         raw.ask(LayoutPull::KIND, 2, encode(&LayoutPull {})).await;
         let pulled = raw.answer().await.unwrap();
         let mut state: LayoutState = decode(LayoutPull::KIND, &pulled.body).unwrap();
-        state.epoch = state.epoch.revised(|metadata| metadata.buckets = vec![bucket.clone()]);
+        state.epoch = state.epoch.revised(|metadata| metadata.buckets = vec![bucket.clone()].into());
         let push = encode(&LayoutPush { state });
         raw.ask(LayoutPush::KIND, 3, push).await;
         assert!(raw.answer().await.unwrap().flags.is_reply());

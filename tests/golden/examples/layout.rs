@@ -281,7 +281,7 @@ pub fn epoch() -> Epoch {
             users: cartwheel::auth::Users::default(),
             restoring: None,
             revision: 2,
-            buckets: vec![Bucket::default_bucket(3)],
+            buckets: vec![Bucket::default_bucket(3)].into(),
             jobs: JobSettings::default().changed(JobsChange {
                 kind: JobKind::Scrub,
                 change: JobChange::Pause,
