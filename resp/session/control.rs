@@ -43,9 +43,9 @@ impl Session<'_> {
             ("select", [number]) => self.select(number).await?,
             ("watch", _) => {
                 if let Err(failure) = self.watch(arguments).await {
-                    // Make the next `EXEC` abort, or it would run without the check that the client asked for.
-                    self.lacks_a_watch = true;
-                    return Err(failure);
+                    // `EXEC` reports the failure. After an error here, a library would return the connection to its pool
+                    // without `UNWATCH`, and the `EXEC` of another caller would abort.
+                    self.watch_failure = Some(failure);
                 }
             }
             ("quit", _) => self.is_closing = true,
@@ -129,7 +129,7 @@ impl Session<'_> {
         let selected = found.as_ref().ok().copied();
         if selected != self.database && self.watched.is_some() {
             self.watched = None;
-            self.lacks_a_watch = true;
+            self.watch_failure = Some("ERR SELECT has left the database of the watched keys".into());
         }
         self.database = selected;
         if let Err(failure) = found {

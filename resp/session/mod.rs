@@ -67,9 +67,9 @@ pub struct Session<'a> {
     deadline: Instant,
     transaction: Option<Transaction>,
     watched: Option<Watched>,
-    /// Whether a `WATCH` has failed, or was cancelled by a `SELECT`. The next `EXEC` then aborts, since it can't check
+    /// Why a `WATCH` has failed, or was cancelled by a `SELECT`. The next `EXEC` then aborts, since it can't check
     /// that the watched keys are unchanged.
-    lacks_a_watch: bool,
+    watch_failure: Option<Failure>,
     subscriptions: Subscriptions<'a>,
     /// The indexes of the commands, and the bytes read and written, since the last [`Self::publish`].
     commands: Vec<usize>,
@@ -108,7 +108,7 @@ impl<'a> Session<'a> {
             deadline: Instant::now(),
             transaction: None,
             watched: None,
-            lacks_a_watch: false,
+            watch_failure: None,
             subscriptions: Subscriptions::default(),
             commands: Vec::new(),
             input_bytes: 0,

@@ -103,7 +103,7 @@ impl Session<'_> {
 
     pub(super) fn unwatch(&mut self) {
         self.watched = None;
-        self.lacks_a_watch = false;
+        self.watch_failure = None;
     }
 
     pub(super) async fn exec(&mut self) {
@@ -127,9 +127,9 @@ impl Session<'_> {
         if transaction.has_failed {
             return aborted(" previous errors.");
         }
-        if self.lacks_a_watch {
+        if let Some(Failure(cause)) = &self.watch_failure {
             self.count_refusal("exec");
-            return aborted(": its WATCH has failed");
+            return aborted(&format!(" its WATCH: {cause}"));
         }
         let watched = self.watched.take();
         if watched.as_ref().is_some_and(|watched| watched.is_touched) {

@@ -103,8 +103,10 @@ def test_the_conditional_writes_of_redis_8_compare_values_and_digests(connect):
 def test_a_last_writer_wins_database_refuses_to_read_and_then_write(connect):
     client, other = connect(database=1), connect(2, database=1)
     assert client("SET page 1 EX 600") == "OK"
-    for command in ("INCR page", "SET page 2 NX", "EXPIRE page 5", "HSET h a 1", "WATCH page"):
+    for command in ("INCR page", "SET page 2 NX", "EXPIRE page 5", "HSET h a 1"):
         assert "linearizable" in client(command)
+    refusal = client.pipeline("WATCH page", "MULTI", "SET page 2", "EXEC")[-1]
+    assert refusal.code == "EXECABORT" and "linearizable" in refusal
     assert other("GET page") == b"1" and 500 < other("TTL page") <= 600
     assert (other("DEL page"), client("GET page")) == (1, NIL)
     assert client("SET page 1") == other("SET page 2 PXAT 1") == "OK" and client("GET page") == NIL
