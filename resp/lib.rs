@@ -31,6 +31,7 @@ mod notifications;
 mod output;
 mod parser;
 mod script_cache;
+mod script_keys;
 mod script_store;
 mod script_worker;
 mod server;

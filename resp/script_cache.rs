@@ -8,6 +8,8 @@ use bytes::Bytes;
 use cartwheel::key::BucketId;
 use cartwheel_actors::runtime::Locked;
 
+use crate::script_keys::names_only_declared_keys;
+
 /// At either limit the node forgets all scripts, and fetches them again.
 const SCRIPTS_MAX: usize = 8192;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -55,6 +57,7 @@ pub enum Reach {
     OneKey,
     /// The last run has had one key, but was too long for its proposer.
     Declined,
+    /// Also for a script whose text names undeclared keys.
     SeveralKeys,
 }
 
@@ -87,7 +90,8 @@ impl ScriptCache {
             *self = Self { bucket: self.bucket, ..Self::default() };
         }
         self.bytes += text.len();
-        let (text, reach) = (Bytes::copy_from_slice(text), Locked::new(Reach::Unknown));
+        let reach = Locked::new(if names_only_declared_keys(text) { Reach::Unknown } else { Reach::SeveralKeys });
+        let text = Bytes::copy_from_slice(text);
         let script = Arc::new(CachedScript { text, reach, is_loaded: false.into() });
         self.by_sha.insert(sha, Arc::clone(&script));
         script

@@ -4,6 +4,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import redis
 from cartwheel_client.testing import LocalCluster
 
 from wire import eventually, port_of
@@ -91,6 +92,22 @@ def test_exec_notices_a_change_of_any_watched_key(connect):
         other(change)
         assert client.pipeline("MULTI", "SET seen:c 1", "EXEC", "GET seen:c")[-2:] == ["*-1", NIL]
     assert client.pipeline("WATCH seen:a seen:b", "MULTI", "SET seen:c 1", "EXEC")[-1] == ["OK"]
+
+
+def test_a_failed_watch_aborts_its_own_transaction_and_not_the_next_one_of_its_pool(cluster):
+    with redis.Redis(port=port_of(cluster), max_connections=1) as pool:
+        with pytest.raises(redis.RedisError, match="at most the 100 keys"), pool.pipeline() as failing:
+            failing.watch(*(f"pooled:{number}" for number in range(101)))
+            failing.multi()
+            failing.incr("pooled").execute()
+        assert pool.pipeline().incr("pooled").execute() == [1]
+
+
+def test_a_script_keeps_its_order_in_a_pipeline_when_a_rare_branch_first_writes_an_undeclared_key(connect):
+    client = connect()
+    script = "if redis.call('incr', KEYS[1]) == 5 then redis.call('set', KEYS[1] .. ':blocked', 1) end"
+    seen = [client.pipeline(["EVAL", script, 1, "rare"], "GET rare:blocked")[-1] for _ in range(5)]
+    assert seen == [NIL, NIL, NIL, NIL, b"1"]
 
 
 def test_beyond_a_transaction_a_batch_runs_key_by_key_unless_its_database_is_strict(cluster, connect):
