@@ -173,7 +173,7 @@ impl CommitGroup<'_> {
             }
             // The reservations stay while keys are added, since the names of these may depend on the reserved values.
             if self.snapshot.is_reserved() || !writes && self.lost_on.is_empty() {
-                self.database.read(&mut self.snapshot, wanted, None).await?;
+                self.database.read_unreserved(&mut self.snapshot, wanted).await?;
             } else {
                 began = self.read_for_update(wanted).await?;
             }
@@ -183,7 +183,8 @@ impl CommitGroup<'_> {
         }
     }
 
-    /// Adds the waiting transactions, and returns whether there were any. They must not see an earlier snapshot.
+    /// Adds the waiting transactions, and returns whether there were any. They must not see an earlier snapshot,
+    /// unless a commit checks its versions.
     fn admit_waiting(&mut self) -> bool {
         if self.origin == Origin::FailedGroup || self.lost_on.len() >= FEW_RACES {
             return false;
@@ -307,7 +308,7 @@ impl CommitGroup<'_> {
             must_read = true;
         }
         if must_read {
-            self.database.read(&mut self.snapshot, wanted, None).await?;
+            self.database.read_unreserved(&mut self.snapshot, wanted).await?;
         }
         Ok(began)
     }

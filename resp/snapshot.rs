@@ -56,7 +56,9 @@ impl Database<'_> {
         if let Some(command) = &keys.refused_command {
             self.gateway.count_refused_command(unsupported::label_of(command));
         }
-        if !keys.has_changes() {
+        let writes = keys.has_changes();
+        // With a reservation the keys were read at several instants, so even a run without writes needs its conditions.
+        if !writes && snapshot.reserved.is_none() {
             return Ok(Commit::Written(Arc::default()));
         }
         let near_limit = keys.near_limit();
@@ -72,17 +74,25 @@ impl Database<'_> {
             return Err(too_many_bytes(bytes as u64));
         }
         let _held = self.caller.account().hold(bytes);
-        let request = match snapshot.reserved.take() {
+        let request = match &snapshot.reserved {
             Some(reserved) => reserved.request,
             None => self.gateway.request_id(),
         };
         let transact = Transact { items, request };
-        match self.ask_with_retries(&transact).await {
+        let outcome = self.ask_with_retries(&transact).await;
+        // A commit that was refused has not ended the reservations.
+        match &outcome {
+            Ok(_) | Err(RequestError::TransactionFailed { .. }) => snapshot.reserved = None,
+            Err(error) if error.leaves_the_outcome_open() => snapshot.reserved = None,
+            Err(_) => {}
+        }
+        match outcome {
             Ok(_) => {}
             Err(RequestError::TransactionFailed { item, .. }) => {
                 let key = transact.items.get(item as usize).map(|item| item.key.clone());
                 return Ok(Commit::Lost(key.unwrap_or_default()));
             }
+            Err(error) if !writes => return Err(errors::of_read(error).into()),
             // Deletes must work on any disk, and a disk below its floor takes no transaction record.
             Err(error @ RequestError::DiskFull { .. })
                 if !transact.items.iter().any(|item| matches!(item.action, ItemAction::Store { .. })) =>
@@ -122,13 +132,32 @@ impl Database<'_> {
             let until = Instant::now() + Reservation::time(update.last_try_ms);
             snapshot.reserved = Some(Reserved { request: update.request, keys: keys.clone(), until });
         }
-        let mut bytes = 0;
         for (key, mut got) in keys.into_iter().zip(read.items) {
-            bytes += got.values.first().map_or(0, |value| value.value.len());
             snapshot.keys.push((key, got.values.pop(), got.version.unwrap_or(0)));
         }
-        self.held.set(self.held.bytes().max(bytes));
+        self.hold(snapshot);
         Ok(())
+    }
+
+    /// Reads keys without a new reservation, and keeps the values of the reserved ones. A snapshot of busy keys takes
+    /// intents, which would wait for the transaction's own reservations.
+    pub async fn read_unreserved(&self, snapshot: &mut Snapshot, mut keys: Vec<Bytes>) -> Result<(), NotCommitted> {
+        let mut kept = std::mem::take(&mut snapshot.keys);
+        kept.retain(|(key, ..)| {
+            keys.contains(key) && snapshot.reserved.as_ref().is_some_and(|reserved| reserved.keys.contains(key))
+        });
+        keys.retain(|key| kept.iter().all(|(known, ..)| known != key));
+        if !keys.is_empty() {
+            self.read(snapshot, keys, None).await?;
+        }
+        snapshot.keys.extend(kept);
+        self.hold(snapshot);
+        Ok(())
+    }
+
+    fn hold(&self, snapshot: &Snapshot) {
+        let bytes = snapshot.keys.iter().flat_map(|(_, value, _)| value).map(|sibling| sibling.value.len()).sum();
+        self.held.set(self.held.bytes().max(bytes));
     }
 
     /// Ends the reservations of a snapshot that no commit has used. After a failure, they end a little later.
