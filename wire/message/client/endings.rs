@@ -17,6 +17,7 @@ impl RequestError {
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
             RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
+            BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.ends(kind),
             Watch::KIND => is_of_watches(self) || self.ends(kind),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
             Query::KIND => is_of_queries(self) || self.ends(Get::KIND),
