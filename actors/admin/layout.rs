@@ -9,8 +9,8 @@ use cartwheel::cluster::{Reports, check_quorum_warnings};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
-    BucketSizes, Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan, MemberChange,
-    PlannedLayout, RequestError, StagedChange,
+    BucketSizes, Cluster, ClusterDescription, ClusterMember, JobKind, LayoutCommit, LayoutHistory, LayoutPlan,
+    MemberChange, PlannedLayout, RequestError, StagedChange,
 };
 use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery};
 use cartwheel::node::NodeId;
@@ -222,7 +222,8 @@ impl LayoutAdmin {
         let reports = Reports::of(&gossip, now).within(ring.layout().lineage());
         ClusterDescription {
             view: ring.layout().view(),
-            paused_jobs: ring.job_settings().paused().collect(),
+            paused_jobs: ring.job_settings().paused().filter(|kind| *kind != JobKind::Index).collect(),
+            is_index_paused: ring.job_settings().of(JobKind::Index).is_paused,
             restoring: ring.restoring().cloned(),
             version: ring.active_version(),
             keyspaces: ring.describe_keyspaces(),

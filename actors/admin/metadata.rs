@@ -183,7 +183,7 @@ impl MetadataAdmin {
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
         self.refresh("job settings").await?;
-        self.revise(wait, |ring| ring.with_command(command, || Ok(ring.with_jobs(change)))).await?;
+        self.revise(wait, |ring| ring.with_command(command, || ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }

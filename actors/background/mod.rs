@@ -56,7 +56,7 @@ pub use gc::GcActor;
 pub use hint_store::HintStoreActor;
 pub use recovery::recover;
 pub use release::release_slices;
-pub use scheduler::{SchedulerActor, SchedulerHandle};
+pub use scheduler::{Permit, SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
 pub use transfer::TransferActor;
 pub use trim::trim;

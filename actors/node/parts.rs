@@ -101,7 +101,6 @@ impl NodeParts {
         let ring = Snapshot::new(first_ring(config));
         let links = Links::new(options.shards);
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
-        let peer_states = Arc::default();
         let members = members(&options, incarnation, mailboxes)?;
         let shards = Arc::new(dispatcher(&options, mailboxes, &ring, incarnation));
         let rebuild = rebuild(&options, &identity, &ring)?;
@@ -120,7 +119,7 @@ impl NodeParts {
             transaction_steps: Arc::new(Steps::new(Arc::clone(&shards))),
             shards,
             links: links.clone(),
-            peer_states: Arc::clone(&peer_states),
+            peer_states: Arc::default(),
             peers: peers.clone(),
             members: members.clone(),
             background: Arc::clone(&background),
@@ -151,6 +150,7 @@ impl NodeParts {
             connections_max: config.clients.connections_max,
             redis: routes.redis,
             tables: routes.tables,
+            scheduler: background.scheduler.clone(),
             transactions,
         };
         Ok(Self {
@@ -161,7 +161,7 @@ impl NodeParts {
             transaction_steps: routes.transaction_steps,
             members,
             links,
-            peer_states,
+            peer_states: routes.peer_states,
             peers,
             background,
             services: Arc::new(services),

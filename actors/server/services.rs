@@ -60,6 +60,7 @@ pub struct Services {
     pub connections_max: u32,
     pub redis: Arc<crate::runtime::SharedStats<cartwheel::redis::Notices>>,
     pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,
+    pub scheduler: crate::background::SchedulerHandle,
     pub transactions: Arc<super::transaction::Transactions>,
 }
 

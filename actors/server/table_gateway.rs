@@ -4,14 +4,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cartwheel::auth::{Authority, Principal};
+use cartwheel::background::Paused;
 use cartwheel::bucket::Bucket;
 use cartwheel::message::Message;
-use cartwheel::message::client::{RequestError, Transact};
+use cartwheel::message::client::{JobKind, RequestError, Transact};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::usage::Holder;
 
 use super::{Caller, Gateway, TransactionOutcome};
+use crate::background::Permit;
 use crate::bridge::Envelope;
 use crate::runtime::{Account, SharedStats, TableStats};
 
@@ -72,6 +74,11 @@ impl Gateway {
     /// Whether a member is this node, or is connected to it.
     pub fn is_up(&self, node: NodeId) -> bool {
         node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up())
+    }
+
+    /// Waits until the job `index` may take a step, which ends when the permit is finished or dropped.
+    pub async fn admit_indexer(&self) -> Result<Permit, Paused> {
+        self.services.scheduler.admit(JobKind::Index).await
     }
 
     pub fn table_stats(&self) -> &SharedStats<TableStats> {

@@ -17,13 +17,13 @@ use crate::output::{self, Format};
 ///
 /// The jobs, by priority: rebuild (of a lost store), hints (hinted handoff), rebalance (after a bootstrap or a
 /// decommission), cleanup (of partitions that a node no longer owns), repair (anti-entropy), gc (tombstone garbage
-/// collection), scrub (checksums). A pause or a rate limit applies to all nodes, also after restarts and on nodes that
-/// join later. Changing either needs a majority of the members.
+/// collection), scrub (checksums), index (backfill and repair of DynamoDB indexes). A pause or a rate limit applies to
+/// all nodes, also after restarts and on nodes that join later. Changing either needs a majority of the members.
 #[derive(Debug, Args)]
 pub struct Jobs {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Also show idle jobs, and the routine work of repair, gc and scrub; JSON always has them
+    /// Also show idle jobs, and the routine work of repair, gc, scrub and index; JSON always has them
     #[arg(long)]
     all: bool,
 }
@@ -81,6 +81,7 @@ impl Jobs {
             }
             let mut members = members::ask_each_and_joining(target, async |client: Client| client.jobs().await).await?;
             for node in members.iter_mut().flat_map(|member| &mut member.reply) {
+                node.jobs.extend(node.index.take());
                 node.jobs.retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
             }
             Ok(output::show(format, &members, |members| as_text(members, self.all || change.is_some()))?)
@@ -112,7 +113,7 @@ fn as_text(members: &[NodeReply<JobsDescription>], shows_all: bool) -> String {
 
 /// The scrub has a rate limit by default.
 fn is_routine(job: &JobDescription) -> bool {
-    let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub);
+    let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub | JobKind::Index);
     let is_idle = job.state == JobState::Idle && job.waits_for.is_none();
     job.state != JobState::Paused && (job.limit.is_none() || job.kind == JobKind::Scrub) && (always_runs || is_idle)
 }

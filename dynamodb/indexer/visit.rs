@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::background::{Delivered, StepReport};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
@@ -52,6 +53,9 @@ struct Visit<'a> {
     bucket: &'a Bucket,
     table: &'a Table,
     progress: &'a mut Progress,
+    /// The items and entries that the visit has read, and their bytes.
+    records: u32,
+    bytes: usize,
 }
 
 pub async fn visit(
@@ -60,11 +64,15 @@ pub async fn visit(
     progress: &mut Progress,
     sweeps: bool,
 ) -> Result<Visited, RequestError> {
+    let permit = gateway
+        .admit_indexer()
+        .await
+        .map_err(|paused| RequestError::NotServing { node: gateway.node(), cause: paused.to_string() })?;
     let deleted = || RequestError::UnknownBucket { name: format!("id {}", id.0) };
     let bucket = gateway.ring().bucket_of(id).cloned().ok_or_else(deleted)?;
     let table = table_of(&bucket).ok_or_else(deleted)?;
     let session = Session::new(gateway, gateway.own_caller(), &|| false).as_node();
-    let mut visit = Visit { session, bucket: &bucket, table: &table, progress };
+    let mut visit = Visit { session, bucket: &bucket, table: &table, progress, records: 0, bytes: 0 };
     let mut swept = None;
     if sweeps {
         // Stale entries are invisible, so a failed sweep must not hold up the repair.
@@ -73,7 +81,10 @@ pub async fn visit(
             Swept::FewStale
         }));
     }
-    Ok(Visited { swept, ..visit.follow().await? })
+    let followed = visit.follow().await;
+    let outcome = Delivered { tried: visit.records, delivered: visit.records };
+    permit.finish(StepReport { outcome, bytes: visit.bytes as u64, delay_factor: 1, ..StepReport::default() });
+    Ok(Visited { swept, ..followed? })
 }
 
 impl Visit<'_> {
@@ -89,6 +100,10 @@ impl Visit<'_> {
             }
             watched => watched?,
         };
+        for Event { key, state, .. } in &watched.events {
+            self.records += 1;
+            self.bytes += key.len() + state.values.first().map_or(0, |item| item.value.len());
+        }
         self.index(&watched.events).await?;
         self.derive_expiries(&watched.events).await?;
         position.cursor = watched.cursor;
@@ -209,6 +224,8 @@ impl Visit<'_> {
             page => page?,
         };
         let listed = page.keys.len();
+        self.records += listed as u32;
+        self.bytes += page.keys.iter().map(Bytes::len).sum::<usize>();
         let stale = entries.remove_stale(page.keys).await?;
         self.progress.sweep_cursor = page.next;
         if self.progress.sweep_cursor.is_empty() {

@@ -10,10 +10,13 @@ const NAMES = {
   Repair: "Anti-entropy",
   Gc: "Tombstone GC",
   Scrub: "Scrub",
+  Index: "DynamoDB indexer",
 };
 const TONES = { Idle: "quiet", Running: "busy", Throttled: "busy", Waiting: "quiet", Paused: "warn" };
 // These jobs never end. On the first page they would only make the table flicker.
-const ROUTINE = ["Repair", "Gc", "Scrub"];
+const ROUTINE = ["Repair", "Gc", "Scrub", "Index"];
+
+const jobsOf = (reply) => reply.jobs.concat(reply.index ?? []);
 
 /** The rows that `rowsOf` finds in each member's reply, each with the member's id. */
 function gather(entries, rowsOf) {
@@ -61,7 +64,7 @@ function jobTable(jobs) {
 export function activeJobs({ jobs }) {
   if (!jobs) return empty("Loading…");
   const matters = ({ kind, state }) => (ROUTINE.includes(kind) ? state === "Paused" : state !== "Idle");
-  const active = gather(jobs, (reply) => reply.jobs).filter(matters);
+  const active = gather(jobs, jobsOf).filter(matters);
   return active.length ? jobTable(active) : empty("No rebuild, rebalance, cleanup or hinted handoff is running.");
 }
 
@@ -119,7 +122,7 @@ function repairCard({ repair }) {
 }
 
 export function jobsPage(state) {
-  const routine = gather(state.jobs, (reply) => reply.jobs).filter(({ kind }) => ROUTINE.includes(kind));
+  const routine = gather(state.jobs, jobsOf).filter(({ kind }) => ROUTINE.includes(kind));
   return [
     card("Jobs", silentNote(state.jobs), activeJobs(state)),
     h("div", { class: "columns even", "data-key": "replicas" }, hintsCard(state), repairCard(state)),

@@ -36,7 +36,7 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     own.counters(&counters);
     own.status(&status);
     own.flag("ready", "1 if /health/ready answers 200.", call.gateway.check_ready().is_ok());
-    own.jobs(&jobs.map(|own| own.jobs).unwrap_or_default());
+    own.jobs(&jobs.map(|own| Vec::from_iter(own.all().cloned())).unwrap_or_default());
     own.vitals(&call.gateway.vitals());
     Ok(page.into_text())
 }

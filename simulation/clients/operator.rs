@@ -107,7 +107,7 @@ async fn resume_the_growth(cluster: &Cluster, load: &Workload) {
     while cluster.progress.old_copy.get() == OldCopy::Growing {
         let client = cluster.library_client(vec![1], 0, None).await;
         if let Ok(described) = client.cluster().await {
-            for kind in described.paused_jobs {
+            for kind in described.all_paused_jobs() {
                 MetadataCommands { cluster, client: &client, load }.change_job(kind, JobChange::Resume).await;
             }
         }

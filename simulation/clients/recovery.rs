@@ -106,8 +106,8 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         }
         cluster.command("command: commit", "", committed);
     };
-    for kind in &seen.cluster.paused_jobs {
-        commands.change_job(*kind, JobChange::Resume).await;
+    for kind in seen.cluster.all_paused_jobs() {
+        commands.change_job(kind, JobChange::Resume).await;
     }
     let lost = cluster.history.borrow().lost.first().copied().map(NodeId);
     let is_listed =

@@ -9,7 +9,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, BUCKETS_MAX_OF_VERSION_1, COMMAND_IDS_MAX, PLAIN_NAME_LEN_MAX};
-use crate::message::client::{BucketEdit, JobsChange, Query, RequestError, Transact};
+use crate::message::client::{BucketEdit, JobKind, JobsChange, Query, RequestError, Transact};
 use crate::node::NodeId;
 use crate::redis::Script;
 use crate::ring::Ring;
@@ -137,9 +137,12 @@ impl Ring {
     }
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
-    pub fn with_jobs(&self, change: JobsChange) -> Option<Epoch> {
+    pub fn with_jobs(&self, change: JobsChange) -> Result<Option<Epoch>, RequestError> {
+        if change.kind == JobKind::Index {
+            self.require_version(TABLES_SINCE, "the job `index`")?;
+        }
         let (epoch, jobs) = (&self.layout.state().epoch, self.job_settings().changed(change));
-        (jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs))
+        Ok((jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs)))
     }
 
     /// Checks that a majority of the members has saved this layout, so that any majority knows its buckets. During a

@@ -27,7 +27,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
         causes.push(Cause::NoMajority { up, required });
     }
     causes.extend(super::settings::differences(seen.statuses));
-    let paused = seen.cluster.paused_jobs.iter();
+    let paused = seen.cluster.all_paused_jobs();
     causes.extend(paused.map(|kind| Cause::JobPaused { job: kind.name() }));
     causes
 }

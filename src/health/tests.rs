@@ -29,6 +29,7 @@ impl World {
                 moving: 0,
                 waits_for: Vec::new(),
                 paused_jobs: Vec::new(),
+                is_index_paused: false,
                 restoring: None,
                 draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),

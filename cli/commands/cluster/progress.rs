@@ -173,6 +173,7 @@ pub(super) mod tests {
             moving: 12,
             waits_for: Vec::new(),
             paused_jobs: Vec::new(),
+            is_index_paused: false,
             restoring: None,
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],

@@ -31,5 +31,5 @@ fn jobs() -> JobsDescription {
         eta_ms: Some(10_000),
         waits_for: Some("its rate limit".to_owned()),
     };
-    JobsDescription { node: NodeId(4), jobs: vec![job] }
+    JobsDescription { node: NodeId(4), jobs: vec![job], index: None }
 }

@@ -221,6 +221,7 @@ fn cluster() -> ClusterDescription {
         moving: 12,
         waits_for: vec![NodeId(1)],
         paused_jobs: Vec::new(),
+        is_index_paused: false,
         restoring: None,
         draining: vec![NodeId(2)],
         members: vec![member],

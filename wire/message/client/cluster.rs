@@ -77,8 +77,10 @@ pub struct ClusterDescription {
     pub draining: Vec<NodeId>,
     /// Every node that the replying node knows, by id.
     pub members: Vec<ClusterMember>,
-    /// The background jobs that an operator has paused.
+    /// The background jobs that an operator has paused, but for `Index`, which clients of version 1.0 can't decode.
     pub paused_jobs: Vec<JobKind>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub is_index_paused: bool,
     /// The id of the backup whose restore has begun and not ended.
     pub restoring: Option<String>,
     /// The active cluster version: the newest protocol version whose features may be used.
@@ -89,6 +91,13 @@ pub struct ClusterDescription {
     /// The fallbacks of each slice in a large cluster; `None` in a small cluster, where all other members are fallbacks.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub fallbacks: Option<u8>,
+}
+
+impl ClusterDescription {
+    /// The paused jobs of all kinds.
+    pub fn all_paused_jobs(&self) -> impl Iterator<Item = JobKind> {
+        self.paused_jobs.iter().copied().chain(self.is_index_paused.then_some(JobKind::Index))
+    }
 }
 
 /// A group of buckets with one replication.

@@ -25,11 +25,13 @@ pub enum JobKind {
     Gc,
     /// Verifies the checksums of all records, and finds tombstones for GC.
     Scrub,
+    /// The indexer of DynamoDB tables: backfills, and the repair of index entries. Needs cluster version 2.
+    Index,
 }
 
 impl JobKind {
-    pub const ALL: [Self; 7] =
-        [Self::Rebuild, Self::Hints, Self::Rebalance, Self::Cleanup, Self::Repair, Self::Gc, Self::Scrub];
+    pub const ALL: [Self; 8] =
+        [Self::Rebuild, Self::Hints, Self::Rebalance, Self::Cleanup, Self::Repair, Self::Gc, Self::Scrub, Self::Index];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -40,6 +42,7 @@ impl JobKind {
             Self::Repair => "repair",
             Self::Gc => "gc",
             Self::Scrub => "scrub",
+            Self::Index => "index",
         }
     }
 }
@@ -81,8 +84,18 @@ pub enum JobChange {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsDescription {
     pub node: NodeId,
-    /// One entry for each kind of job.
+    /// One entry for each kind of job but `Index`, which clients of version 1.0 can't decode.
     pub jobs: Vec<JobDescription>,
+    /// The job `Index`, from cluster version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub index: Option<JobDescription>,
+}
+
+impl JobsDescription {
+    /// The jobs of all kinds, by priority.
+    pub fn all(&self) -> impl Iterator<Item = &JobDescription> {
+        self.jobs.iter().chain(&self.index)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
