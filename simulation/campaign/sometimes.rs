@@ -162,6 +162,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a linearizable read that had to write",
     "a DynamoDB call that succeeded after a lost reply",
     "a DynamoDB call whose condition failed",
+    "a conditional append to a DynamoDB item",
     "a DynamoDB call of unknown outcome",
     "a DynamoDB call that was refused",
     "an append by UpdateItem",

@@ -32,6 +32,10 @@ fn check_lists(all: &[ListTransaction]) -> Result<(), String> {
         let acknowledged = all[index].span.acknowledged();
         later.entry(index).or_default().extend(committed.iter().filter(|other| all[**other].span.asked > acknowledged));
     }
+    // A blind append has no read that would put it after its predecessor.
+    for pair in orders.values().flat_map(|order| order.windows(2)) {
+        later.entry(pair[0] as usize).or_default().insert(pair[1] as usize);
+    }
     match cycle(&later) {
         Some(cycle) => {
             Err(format!("each of these precedes the next: {:?}", Vec::from_iter(cycle.iter().map(|at| &all[*at]))))
@@ -149,6 +153,20 @@ mod tests {
         assert_eq!(lists.map(|list| passes(Outcome::Acknowledged, list)), [false, true, false]);
         assert_eq!(lists.map(|list| passes(Outcome::Unknown, list)), [true, true, false]);
         assert_eq!(lists.map(|list| passes(Outcome::Refused, list)), [true, false, false]);
+    }
+
+    #[test]
+    fn blind_appends_keep_the_order_of_time_and_one_order_in_all_keys() {
+        let passes = |second, lists: [&[u64]; 2]| {
+            let blind = |element, time| ListTransaction {
+                reads: Vec::new(),
+                ..transaction(element, time, [&[], &[]], &["a", "b"])
+            };
+            check_lists(&[blind(0, (0, 1)), blind(1, second), transaction(2, (4, 5), lists, &[])]).is_ok()
+        };
+        assert!(passes((0, 1), [&[1, 0], &[1, 0]]));
+        assert!(!passes((2, 3), [&[1, 0], &[1, 0]]));
+        assert!(!passes((0, 1), [&[0, 1], &[1, 0]]));
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! DynamoDB tables in cases that the random mix meets too seldom.
 
-use crate::cases::dynamodb::{disabled_time_to_live, lagging_index, late_removals, retries, writes_without_entries};
+use crate::cases::dynamodb::{
+    disabled_time_to_live, lagging_index, late_removals, paused_indexer, retries, writes_without_entries,
+};
 use crate::seeds::assert_clean;
 
 #[test]
-fn a_retry_is_not_applied_twice_even_if_its_item_has_forgotten_the_first_attempt() {
+fn a_retry_on_a_hot_item_runs_exactly_once_after_a_failover_and_never_twice() {
     assert_clean(retries);
 }
 
@@ -26,4 +28,9 @@ fn no_item_expires_after_the_time_to_live_of_its_table_is_disabled() {
 #[test]
 fn health_names_a_lagging_index_until_its_indexer_has_caught_up() {
     assert_clean(lagging_index);
+}
+
+#[test]
+fn a_paused_indexer_repairs_nothing_while_writes_index_their_own_items() {
+    assert_clean(paused_indexer);
 }

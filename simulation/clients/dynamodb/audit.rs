@@ -72,13 +72,21 @@ async fn compare_all(sdk: &mut Sdk<'_>, client: &Client) -> ClientResult {
         {
             return Err(format!("{item} of {} has not expired", bucket.name).into());
         }
+        let mut differences = Vec::new();
         for index in schema.indexes.iter().map(Some).chain([None]) {
             let scan = PagedRead::scan(&bucket.name, schema, index, PAGE_ITEMS);
-            compare_pages(sdk, &scan, &items).await?;
+            differences.extend(compare_pages(sdk, &scan, &items).await?);
             if let Some(item) = items.iter().find(|item| index.is_some() && scan.covers(item)) {
-                compare_pages(sdk, &scan.query_around(item), &items).await?;
+                differences.extend(compare_pages(sdk, &scan.query_around(item), &items).await?);
                 sdk.cluster.happened("an index that equals its table");
             }
+        }
+        if let Some(difference) = differences.pop() {
+            // Only a late write excuses a wrong page.
+            if values_of(client, &bucket.name).await? != stored {
+                return Err(difference.into());
+            }
+            sdk.cluster.fail(difference);
         }
     }
     Ok(())
@@ -107,11 +115,12 @@ async fn compare_entries(
     Ok(())
 }
 
-async fn compare_pages(sdk: &mut Sdk<'_>, read: &PagedRead<'_>, items: &[Value]) -> ClientResult {
+/// Describes a difference between the pages of a read and the items.
+async fn compare_pages(sdk: &mut Sdk<'_>, read: &PagedRead<'_>, items: &[Value]) -> Result<Option<String>, String> {
     let found = read.items(sdk).await.ok_or_else(|| format!("{} fails", read.request()))?;
     let expected = Vec::from_iter(items.iter().filter(|item| read.covers(item)));
     if found.len() != expected.len() || !expected.iter().all(|item| found.contains(item)) {
-        return Err(format!("{} shows {found:?}, not {expected:?}", read.request()).into());
+        return Ok(Some(format!("{} shows {found:?}, not {expected:?}", read.request())));
     }
-    Ok(())
+    Ok(None)
 }

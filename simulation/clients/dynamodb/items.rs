@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::sdk::Sdk;
 use super::tables::{self, GOODS, INDEX_KEYS};
 use crate::clients::cluster::Cluster;
-use crate::history::{ItemWrite, Outcome, START, Span, readable_items};
+use crate::history::{ItemWrite, NEVER, Outcome, START, Span, readable_items};
 
 const INDEXED: [&str; 3] = ["colour", "grade", "shape"];
 
@@ -64,7 +64,7 @@ fn plan(sdk: &mut Sdk<'_>, table: &'static str, key: &Value, ttl: Option<Duratio
         }
     };
     let span = Span::begin(sdk.cluster.now());
-    sdk.cluster.history.borrow_mut().item_writes.push(ItemWrite { table, key: key.clone(), item, span });
+    sdk.cluster.history.borrow_mut().item_writes.push(ItemWrite { table, key: key.clone(), item, span, seen: NEVER });
     planned
 }
 
@@ -144,13 +144,21 @@ pub(super) fn check_item(cluster: &Cluster, key: &Value, item: &Value, read: Spa
     if !readable.contains(item) {
         cluster.fail(format!("the read of {read:?} has shown {item} at {key}, not one of {}", json!(readable)));
     }
+    if !item.is_null()
+        && let Some(write) = cluster.history.borrow_mut().item_writes.iter_mut().find(|write| write.item == *item)
+    {
+        write.seen = write.seen.min(read.ended);
+    }
 }
 
 /// The items that a read of [`GOODS`] may show at a key, with `null` for none.
 pub(super) fn readable(cluster: &Cluster, key: &Value, read: Span) -> Vec<Value> {
     let history = cluster.history.borrow();
     let writes = history.item_writes.iter().filter(|write| write.table == GOODS && write.key == *key);
-    readable_items(&Vec::from_iter(writes), read, history.rollback)
+    let mut revisions =
+        history.metadata.iter().flat_map(|(_, metadata)| &metadata.buckets).filter(|bucket| bucket.name == GOODS);
+    let has_ttl = revisions.any(|bucket| bucket.table.as_ref().is_some_and(|schema| schema.ttl.is_some()));
+    readable_items(&Vec::from_iter(writes), read, history.rollback, has_ttl)
 }
 
 /// Empty unless the value is an array.

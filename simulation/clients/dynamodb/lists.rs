@@ -80,6 +80,9 @@ async fn append(sdk: &mut Sdk<'_>, keys: &[&str], reads: Reads) {
     history.list_transactions[element].span = span;
     if let Some(reply) = reply {
         history.happened(if actions.len() > 1 { "an append by TransactWriteItems" } else { "an append by UpdateItem" });
+        if reads.iter().any(|(_, list)| !list.is_empty()) {
+            history.happened("a conditional append to a DynamoDB item");
+        }
         if returns_list {
             history.list_transactions[element].reads.push((keys[0].to_owned(), list_of(&reply["Attributes"])));
         }

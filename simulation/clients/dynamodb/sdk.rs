@@ -6,6 +6,7 @@ use std::{fmt, io};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::tables::GOODS;
 use crate::clients::cluster::Cluster;
 use crate::clients::work::RetryPolicy;
 use crate::cluster::name;
@@ -121,9 +122,12 @@ impl<'a> Sdk<'a> {
         if let Err(failure @ Failure::Error(name, message)) = &reply {
             let is_explained = match &**name {
                 "ResourceNotFoundException" => !was_created || self.cluster.history.borrow().rollback.is_some(),
+                // The other indexes of this table are as old as the table.
+                "ValidationException" if table == GOODS && request["IndexName"] != "by-shape" => false,
                 "ValidationException" => message.contains("specified index") || message.contains("backfilling"),
                 "LimitExceededException" => true,
-                _ => failure.is_retried() || failure.is_of_a_condition(),
+                _ if failure.is_of_a_condition() => request.to_string().contains("ConditionExpression"),
+                _ => failure.is_retried(),
             };
             if !is_explained {
                 self.cluster.fail(format!("at {:?}, {operation} {request} has got {failure}", span.ended));

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use cartwheel::health::{Cause, Health, Observations};
+use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_simulation::history::START;
 use cartwheel_simulation::{
@@ -14,27 +15,42 @@ use serde_json::{Value, json};
 
 const TABLE: &str = "things";
 
-/// A retry at another node follows its first attempt at once, and another one after 300 writes of the item.
+/// Retries follow their first attempts at once, after 300 writes of the item, and after the kill of each owner.
 pub fn retries(seed: u64) -> Simulation {
-    simulation(seed, "retries of an SDK").client("alice", |cluster| async move {
-        let mut sdk = with_table(&cluster).await?;
-        let mut call = sdk.prepare("UpdateItem", &increment("calm"));
-        sdk.attempt(1, &mut call).await?;
-        sdk.attempt(2, &mut call).await?;
-        expect("the calm item", &get(&mut sdk, "calm").await?["hits"], &json!({"N": "1"}))?;
+    let [killed, first, second] = [0, 1, 2].map(|offset| 1 + (seed + offset) % 3);
+    simulation(seed, "retries of an SDK")
+        .client("alice", move |cluster| async move {
+            let mut sdk = with_table(&cluster).await?;
+            let mut call = sdk.prepare("UpdateItem", &increment("calm"));
+            sdk.attempt(first, &mut call).await?;
+            sdk.attempt(second, &mut call).await?;
+            expect("the calm item", &get(&mut sdk, "calm").await?["hits"], &json!({"N": "1"}))?;
 
-        let mut call = sdk.prepare("UpdateItem", &increment("hot"));
-        sdk.attempt(1, &mut call).await?;
-        for _ in 0..30 {
-            try_join_all((0..10).map(async |_| Sdk::new(&cluster).call("UpdateItem", &increment("hot")).await)).await?;
-        }
-        if let Err(failure) = sdk.attempt(2, &mut call).await
-            && !failure.is("InternalServerError")
-        {
-            return Err(failure.into());
-        }
-        expect("the hot item", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "301"}))
-    })
+            let mut applied = sdk.prepare("UpdateItem", &increment("hot"));
+            sdk.attempt(first, &mut applied).await?;
+            for _ in 0..30 {
+                try_join_all((0..10).map(async |_| Sdk::new(&cluster).call("UpdateItem", &increment("hot")).await))
+                    .await?;
+            }
+            cluster.until(secs(11)).await;
+            let mut unsent = sdk.prepare("UpdateItem", &increment("hot"));
+            sdk.attempt(killed, &mut unsent).await.err().ok_or("a killed node has replied")?;
+            sdk.attempt(second, &mut unsent).await?;
+            // The outcome of this call is evicted from the record, and only the owners' memory has it.
+            sdk.attempt(second, &mut applied).await?;
+            expect("the hot item", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "302"}))?;
+
+            cluster.until(secs(22)).await;
+            if let Err(failure) = sdk.attempt(second, &mut applied).await
+                && !failure.is("InternalServerError")
+            {
+                return Err(failure.into());
+            }
+            expect("the hot item after a restart", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "302"}))
+        })
+        .at(secs(10), Fault::Kill(vec![killed]))
+        .at(secs(16), Fault::Kill(vec![first, second]))
+        .at(secs(17), Fault::Restart(vec![1, 2, 3]))
 }
 
 /// The native protocol moves an item and deletes it, and so leaves its entries to the indexer.
@@ -48,6 +64,25 @@ pub fn writes_without_entries(seed: u64) -> Simulation {
         cluster.sleep(secs(3)).await;
         expect("the index", &scan_index(&mut sdk).await?["Items"], &json!([item("a", "high")]))?;
         bucket.delete(&key).await?;
+        Ok(())
+    })
+}
+
+/// With the indexer paused, a write of the API indexes its item at once, and a native write does not.
+pub fn paused_indexer(seed: u64) -> Simulation {
+    simulation(seed, "a paused indexer").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let client = cluster.client().await.unrecorded().clone();
+        client.change_jobs(JobKind::Index, JobChange::Pause).await?;
+        cluster.sleep(secs(1)).await;
+        put(&mut sdk, 1, &item("a", "low")).await?;
+        expect("the index", &scan_index(&mut sdk).await?["Items"], &json!([item("a", "low")]))?;
+        let bucket = client.bucket(TABLE);
+        let key = bucket.keys().try_next().await?.ok_or("the table is empty")?;
+        bucket.replace(&key, item("a", "high").to_string()).await?;
+        cluster.sleep(secs(3)).await;
+        expect("the index without its repair", &scan_index(&mut sdk).await?["Items"], &json!([]))?;
+        client.change_jobs(JobKind::Index, JobChange::Resume).await?;
         Ok(())
     })
 }
