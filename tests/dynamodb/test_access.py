@@ -187,6 +187,24 @@ def test_a_batch_or_a_transaction_needs_a_role_on_each_of_its_tables(node, admin
     assert query_index(client, orders, "red") == [new]
 
 
+def test_an_item_that_a_user_may_only_read_decides_a_write_of_another_table(node, admin, orders):
+    prices = create_table(admin)
+    put(admin, prices, item("tea", price=3))
+    client = node.client(node.add_key(node.add_user({orders: "write", prices: "read"})))
+
+    def order_at(price):
+        check = {"TableName": prices, "Key": item("tea"), "ConditionExpression": "price = :price"}
+        check["ExpressionAttributeValues"] = {":price": {"N": str(price)}}
+        actions = [{"ConditionCheck": check}, {"Put": {"TableName": orders, "Item": item(price)}}]
+        client.transact_write_items(TransactItems=actions)
+
+    with refused("TransactionCanceledException", "[ConditionalCheckFailed, None]"):
+        order_at(2)
+    order_at(3)
+    assert scan(admin, orders) == [item(3)]
+    assert scan(admin, prices) == [item("tea", price=3)]
+
+
 def test_a_request_needs_a_known_key_and_its_secret(node, connection, admin, admin_key, orders):
     for key, error in (
         (None, "MissingAuthenticationTokenException"),
@@ -231,6 +249,24 @@ def test_a_deleted_key_is_refused_on_an_open_connection(node, connection, admin,
     node.run("user", "revoke", user, f"--bucket={orders}")
     assert send(connection, put_request(node.url, orders, item("d"), new)) == "AccessDeniedException"
     assert scan(admin, orders) == [item("a"), item("c")]
+
+
+def test_a_key_is_valid_while_the_cluster_accepts_the_secret_that_signed_when_it_was_added(tmp_path):
+    with TlsNode(tmp_path) as node:
+        file = tmp_path / "node-1/cluster.secret"
+        old = file.read_text().strip()
+        new = "5a" * 16
+        keys = [node.add_key(node.add_user({}))]
+        for secrets, errors in (
+            (f"{old},{new}", [None, None]),
+            (f"{new},{old}", [None, None, None]),
+            (new, ["InvalidSignatureException", "InvalidSignatureException", None, None]),
+        ):
+            node.stop(1)
+            file.write_text(secrets)
+            node.restart(1)
+            keys.append(node.add_key(node.add_user({})))
+            assert [error_of(node.client(key).list_tables) for key in keys] == errors
 
 
 def test_a_port_with_tls_refuses_plaintext(node, admin, admin_key, orders):

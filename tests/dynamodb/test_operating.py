@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import boto3
 import pytest
+from cartwheel_client.testing import LocalCluster
 
 from sdk import ONE_ATTEMPT, by_id, connect, create_table, error_of, get, item, put, query_index, refused, scan, url_of
 from wire import eventually
@@ -188,6 +189,63 @@ def test_no_item_expires_after_the_time_to_live_is_disabled(client, table):
     set_time_to_live(client, table, enabled=False)
     eventually(lambda: time.time() > expires + 2)
     assert scan(client, table) == query_index(client, table, "red") == [item("a", color="red", expires=expires)]
+
+
+def test_a_salvage_brings_back_and_indexes_items_also_if_a_disabled_time_to_live_has_passed(tmp_path):
+    with LocalCluster(tmp_path / "lost", nodes=2, settings={"listen.drain_ms": 0}) as lost:
+        client = connect(url_of(lost))
+        table = create_table(client)
+        set_time_to_live(client, table, enabled=True)
+        expires = int(time.time()) + 6
+        items = [*ITEMS, item("a", color="red", expires=expires)]
+        put(client, table, *items)
+        set_time_to_live(client, table, enabled=False)
+
+    # The cluster is founded again without node 2, which is quicker than a force-removal.
+    identity = (lost.directory / "cluster.toml").read_text()
+    (tmp_path / "cluster.toml").write_text(identity.replace("nodes = 2", "nodes = 1"))
+    with LocalCluster(tmp_path, nodes=1, settings={"listen.drain_ms": 0}) as cluster:
+        client = connect(url_of(cluster))
+        create_table(client, table)
+        eventually(lambda: time.time() > expires + 2)
+        salvage = ("salvage", table, f"--config={lost.directory}/node-2/config.toml", "--write", "--timeout=30s")
+        # An absent item may have been deleted since.
+        assert cluster.run(*salvage).count("1 missing but older, 0 written") == len(items)
+        cluster.run(*salvage, "--older", "--prefix=")
+        assert scan(client, table) == items
+        eventually(lambda: query_index(client, table, "red") == items)
+
+
+def test_a_new_index_is_not_backfilled_while_the_job_is_paused(run, cluster, client, table):
+    def paused_nodes():
+        return len(re.findall(r"\bindex\W+paused\b", run("jobs", "-o", "table")))
+
+    def status():
+        indexes = client.describe_table(TableName=table)["Table"]["GlobalSecondaryIndexes"]
+        return {index["IndexName"]: index["IndexStatus"] for index in indexes}["by-total"]
+
+    index = {
+        "IndexName": "by-total",
+        "KeySchema": [{"AttributeName": "total", "KeyType": "HASH"}],
+        "Projection": {"ProjectionType": "ALL"},
+    }
+    put(client, table, *ITEMS)
+    try:
+        run("jobs", "pause", "index")
+        # Any node may be the table's indexer.
+        eventually(lambda: paused_nodes() == len(cluster.endpoints))
+        client.update_table(
+            TableName=table,
+            AttributeDefinitions=[{"AttributeName": "total", "AttributeType": "N"}],
+            GlobalSecondaryIndexUpdates=[{"Create": index}],
+        )
+        time.sleep(3)
+        assert status() == "CREATING"
+    finally:
+        run("jobs", "resume", "index")
+    eventually(lambda: status() == "ACTIVE")
+    assert scan(client, table, IndexName="by-total") == ITEMS
+    eventually(lambda: paused_nodes() == 0)
 
 
 def test_a_name_has_up_to_255_characters(run, client):
