@@ -76,6 +76,8 @@ struct Page {
     entry_bytes: usize,
     /// Of the items as the filter sees them.
     bytes: usize,
+    /// Of the items that a local index has fetched, each rounded up to whole read units.
+    fetched_bytes: usize,
     work: usize,
     last_key: Option<Item>,
 }
@@ -182,8 +184,8 @@ impl<'a> Source<'a> {
         let rate = Rate::of_read(request.is_consistent);
         let mut consumed = Consumed::new(request.detail);
         consumed.add_read(table, request.index, rate, page.entry_bytes);
-        if self.fetches {
-            consumed.add_read(table, None, rate, page.bytes);
+        if page.fetched_bytes > 0 {
+            consumed.add_read(table, None, rate, page.fetched_bytes);
         }
         let mut reply = Object::default();
         consumed.report_one(&mut reply);
@@ -205,6 +207,9 @@ impl<'a> Source<'a> {
         let bytes = item_size(&item);
         page.entry_bytes += bytes - fetched.map(|(name, value)| name.len() + value.size()).sum::<usize>();
         page.bytes += bytes;
+        if self.fetches {
+            page.fetched_bytes += bytes.next_multiple_of(4096);
+        }
         page.scanned += 1;
         if request.filter.holds(&item, &request.constants, &mut page.work)? {
             page.count += 1;

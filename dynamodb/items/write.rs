@@ -11,7 +11,7 @@ use crate::key::{check_index_keys, check_item, check_key};
 use crate::outcome::WriteOutcome;
 use crate::path::Constants;
 use crate::projection::Selector;
-use crate::update::{Edit, Update};
+use crate::update::Update;
 use crate::value::{Item, item_size};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,8 +176,8 @@ impl ItemWrite {
                 Selector::new(update.paths(), &self.constants).select(old?)
             }
             (ReturnValues::UpdatedNew, Action::Update(update)) => {
-                let kept = update.edits.iter().filter(|(_, edit)| *edit != Edit::Remove);
-                Selector::new(kept.map(|(path, _)| path), &self.constants).select(new?)
+                // As in DynamoDB, the path of a removed list element selects its successor.
+                Selector::new(update.paths(), &self.constants).select(new?)
             }
             _ => return None,
         };

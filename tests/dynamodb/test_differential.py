@@ -13,7 +13,8 @@ from random import Random
 import pytest
 
 import oracles
-from differences import Case, explain
+from cases import Case
+from differences import explain
 from mistakes import TABLE_CHANGES, with_mistake
 from observations import observe
 from random_requests import Requests, Table
@@ -22,6 +23,10 @@ from wire import Connection, encode
 REQUESTS = int(os.environ.get("DYNAMODB_REQUESTS", 2000))
 SEED = int(os.environ.get("DYNAMODB_SEED", 1))
 ROUND_REQUESTS = 500
+
+
+def scan_of(table, index):
+    return {"TableName": table.name} | ({"IndexName": index} if index else {})
 
 
 class Comparison:
@@ -39,7 +44,7 @@ class Comparison:
         ours, theirs = (observe(server, operation, request, targets) for server in (self.ours, self.theirs))
         assert ours.get("status", 400) == 400, f"seed {self.seed}: {operation} {encode(request)}: {ours}"
         self.sent[operation] += 1
-        case = Case(self.oracle, operation, request, [table for table, _ in targets], mistake, ours, theirs)
+        case = Case(self.oracle, operation, request, [table for table, _ in targets], mistake, ours, theirs, self.scan)
         if case.members:
             self.differences.update(explain(case) or self.fail(case))
         elif "error" not in ours:
@@ -47,6 +52,9 @@ class Comparison:
         if "State" in case.members:
             self.repair(targets, ours["State"])
         return ours
+
+    def scan(self, table, index):
+        return observe(self.ours, "Scan", scan_of(table, index), [(table, None)])["Items"]
 
     def fail(self, case):
         lines = [f"seed {self.seed}: {case.operation} {encode(case.request)}"]
@@ -77,9 +85,7 @@ class Comparison:
             self.switch_time_to_live(tables[1])
         for table in tables:
             for index in table.keys:
-                self.compare(
-                    "Scan", {"TableName": table.name} | ({"IndexName": index} if index else {}), [(table, None)]
-                )
+                self.compare("Scan", scan_of(table, index), [(table, None)])
             self.compare("DeleteTable", {"TableName": table.name})
         self.seed += 1
 
