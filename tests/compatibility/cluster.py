@@ -5,7 +5,7 @@ import json
 
 from driver.cluster import Build, Cluster
 
-from node import ORIGINAL_ID, PROGRAM, until
+from node import ORIGINAL_ID, PROGRAM, founding, until
 
 CONFIG = """
 node = {{ id = {node}, data_dir = "data-{node}", shards = 1, seed = "{seeds}", {addresses} }}
@@ -18,8 +18,8 @@ cluster = {{ id = "{id}", secret = "00112233445566778899aabbccddeeff", members =
 
 
 class ThreeNodes(Cluster):
-    def __init__(self, directory):
-        super().__init__(Build("current", PROGRAM), directory, 3)
+    def __init__(self, directory, version):
+        super().__init__(Build("current", PROGRAM, founding(version)), directory, 3)
 
     def config(self, node):
         return CONFIG.format(

@@ -13,28 +13,51 @@ sys.path += [
     str(Path(__file__).resolve().parents[2] / path) for path in ("benches", "clients/python/src", "tests/redis")
 ]
 
-import contents
-from cluster import ThreeNodes
-from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, Node, until
+from driver.cluster import Build
 
-PARTS = ["data", "cluster", "context", "cursor", "backup", "encrypted-backup", "backup.key", "export", "golden"]
+import contents
+import contents_v2
+import table
+from cluster import ThreeNodes
+from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, PROGRAM, Node, until
+
+PARTS = [
+    "data",
+    "cluster",
+    "context",
+    "cursor",
+    "access-key",
+    "backup",
+    "encrypted-backup",
+    "backup.key",
+    "export",
+    "golden",
+]
 
 
 def fill(node):
     with node.serving(), node.client() as client, node.redis() as redis:
         contents.write(client, redis)
         node.command("user add ada --role read --bucket carts", stdin=PASSWORD)
+        contents_v2.write(client, redis)
+        node.command("user add shop --certificate --role admin")
+        access_key = node.command("user add-access-key shop")
+        (node.directory / "access-key").write_text(access_key)
+        with node.dynamodb(access_key) as dynamodb:
+            table.write(dynamodb)
         node.command("backup create backup")
         cursor = next(batch.cursor for batch in client.bucket("carts").watch(heartbeat=0) if batch.is_caught_up)
         (node.directory / "cursor").write_bytes(cursor)
-    with node.serving(), node.client() as client:
+    with node.serving(), node.client() as client, node.redis() as redis, node.dynamodb(access_key) as dynamodb:
         contents.write_more(client)
+        contents_v2.write_more(client, redis)
+        table.write_more(dynamodb)
         (node.directory / "context").write_bytes(client.bucket("carts").get("siblings").context)
         node.command("backup create backup")
         node.command("backup key backup.key")
         node.command("backup create encrypted-backup --key-file backup.key")
         (node.directory / "export").mkdir()
-        for bucket in contents.BUCKETS:
+        for bucket in (*contents.BUCKETS, *contents_v2.BUCKETS, table.NAME):
             node.command(f"export {bucket} export/{bucket}{'' if bucket == 'files' else '.jsonl'}")
         # A crash leaves a write-ahead log to replay.
         node.kill(1)
@@ -63,9 +86,10 @@ def portable(member):
 
 if len(sys.argv) != 2:
     sys.exit(__doc__)
+version = Build("current", PROGRAM).cluster_version()
 with tempfile.TemporaryDirectory() as folder:
-    fill(Node(Path(folder), ORIGINAL_ID))
-    leave_a_hint(ThreeNodes(Path(folder) / "cluster"))
+    fill(Node(Path(folder), ORIGINAL_ID, version))
+    leave_a_hint(ThreeNodes(Path(folder) / "cluster", version))
     with tarfile.open(HERE / f"{sys.argv[1]}.tar.xz", "x:xz") as archive:
         for part in PARTS:
             archive.add(Path(folder) / part, part, filter=portable)

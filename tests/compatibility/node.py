@@ -2,9 +2,11 @@
 
 import contextlib
 import os
+import re
 import time
 from pathlib import Path
 
+import boto3
 from cartwheel_client import Client, Tls
 from driver.cluster import Build, Cluster
 from driver.processes import Failure
@@ -32,6 +34,11 @@ members = [{{ id = 1, client = "127.0.0.1:{port}", bridge = "127.0.0.1:{bridge}"
 """
 
 
+def founding(version):
+    """The settings that found a cluster with this cluster version. Release 1.0 has none."""
+    return (f"cluster.founding_version={version}",) if version > 1 else ()
+
+
 def until(cluster, node, command, is_wanted=lambda output: True):
     """Repeats a command at a node until it succeeds with the wanted output."""
     deadline = time.monotonic() + PATIENCE
@@ -48,8 +55,10 @@ def until(cluster, node, command, is_wanted=lambda output: True):
 
 
 class Node(Cluster):
-    def __init__(self, directory, cluster_id):
-        super().__init__(Build("current", PROGRAM), directory, 1, has_tls=True)
+    def __init__(self, directory, cluster_id, version):
+        dynamodb = ("listen.dynamodb=",) if version >= 2 else ()
+        super().__init__(Build("current", PROGRAM, founding(version) + dynamodb), directory, 1, has_tls=True)
+        self.founding_version = version
         self.id, self.port = cluster_id, self.ports[1]
 
     def config(self, node):
@@ -59,7 +68,7 @@ class Node(Cluster):
         return self.directory / "data"
 
     def command(self, line, stdin=""):
-        self.run(*line.split(), limit=PATIENCE, stdin=stdin)
+        return self.run(*line.split(), limit=PATIENCE, stdin=stdin)
 
     @contextlib.contextmanager
     def serving(self):
@@ -76,3 +85,16 @@ class Node(Cluster):
 
     def redis(self):
         return contextlib.closing(Connection(self.port + 3, Tls.from_directory(self.directory / "admin").context))
+
+    def dynamodb(self, access_key):
+        """`access_key` is the output of `user add-access-key`."""
+        variables = dict(re.findall(r"(AWS_\w+)=(\S+)", access_key))
+        client = boto3.client(
+            "dynamodb",
+            endpoint_url=f"https://127.0.0.1:{self.port + 4}",
+            region_name="us-east-1",
+            verify=str(self.directory / "admin/ca.crt"),
+            aws_access_key_id=variables["AWS_ACCESS_KEY_ID"],
+            aws_secret_access_key=variables["AWS_SECRET_ACCESS_KEY"],
+        )
+        return contextlib.closing(client)

@@ -8,25 +8,38 @@ import pytest
 from cartwheel_client import Forbidden, StaleCursor
 
 import contents
+import contents_v2
+import table
 from cluster import ThreeNodes
 from node import GOLDEN, HERE, ORIGINAL_ID, OTHER_ID, PASSWORD, Node, until
 
-RELEASES = ["1.0"]
+# The cluster version of each release.
+RELEASES = {"1.0": 1, "1.1": 2}
 
 
 @pytest.fixture(params=RELEASES)
-def release(request, tmp_path):
+def release_name(request):
+    return request.param
+
+
+@pytest.fixture
+def version(release_name):
+    return RELEASES[release_name]
+
+
+@pytest.fixture
+def release(release_name, tmp_path):
     """A directory with the fixtures of a release."""
-    with tarfile.open(HERE / f"{request.param}.tar.xz") as archive:
+    with tarfile.open(HERE / f"{release_name}.tar.xz") as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(tmp_path)
     return tmp_path
 
 
 @pytest.fixture
-def empty_node(release):
+def empty_node(release, version):
     (release / "new").mkdir()
-    node = Node(release / "new", OTHER_ID)
+    node = Node(release / "new", OTHER_ID, version)
     with node.serving():
         yield node
 
@@ -34,6 +47,18 @@ def empty_node(release):
 def check_keys(node):
     with node.client() as client, node.redis() as redis:
         contents.check(client, redis)
+        if node.founding_version >= 2:
+            contents_v2.check(client, redis)
+
+
+def check_script_and_table(node, release, index_may_lag):
+    """Signs with the old access key, which a restore keeps since both clusters have the same secret."""
+    access_key = (release / "access-key").read_text()
+    with node.client() as client, node.redis() as redis, node.dynamodb(access_key) as dynamodb:
+        contents_v2.check_script(redis)
+        if index_may_lag:
+            table.wait_for_index(dynamodb)
+        table.check(client, dynamodb)
 
 
 def check_users(node):
@@ -43,17 +68,19 @@ def check_users(node):
             ada.bucket("files").get("a")
 
 
-def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release):
-    node = Node(release, ORIGINAL_ID)
+def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release, version):
+    node = Node(release, ORIGINAL_ID, version)
     with node.serving(), node.client() as client:
         check_keys(node)
         check_users(node)
+        if version >= 2:
+            check_script_and_table(node, release, index_may_lag=False)
         client.bucket("carts").put("siblings", b"merged", context=(release / "context").read_bytes())
         assert client.bucket("carts").get("siblings").values == [b"merged"]
 
 
-def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release):
-    node = Node(release, ORIGINAL_ID)
+def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release, version):
+    node = Node(release, ORIGINAL_ID, version)
     with node.serving(), node.client() as client:
         watch = client.bucket("carts").watch(cursor=(release / "cursor").read_bytes(), heartbeat=0)
         try:
@@ -63,37 +90,49 @@ def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release):
             assert "s old, and the feed's retention is" in str(refusal)
 
 
-def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(release):
-    cluster = ThreeNodes(release / "cluster")
+def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(release, version):
+    cluster = ThreeNodes(release / "cluster", version)
     with cluster.serving(3):
         with cluster.serving(1), cluster.serving(2):
             cluster.until_hints("delivered")
         until(cluster, 3, "get default hinted -r 1", lambda output: "value" in output)
 
 
-def test_an_old_cluster_keeps_its_version_when_a_founder_returns_with_an_empty_disk(release):
-    cluster = ThreeNodes(release / "cluster")
+def test_an_old_cluster_keeps_its_version_when_a_founder_returns_with_an_empty_disk(release, version):
+    cluster = ThreeNodes(release / "cluster", version)
     shutil.rmtree(cluster.data(3))
     with cluster.serving(3), cluster.serving(1), cluster.serving(2):
         until(cluster, 3, "get default hinted -r 3", lambda output: "value" in output)
-        assert cluster.ask("cluster", "status", "--endpoint", cluster.address(3))["version"] == 1
-    assert not list(cluster.directory.glob("data-*/cartwheel.version-*"))
+        assert cluster.ask("cluster", "status", "--endpoint", cluster.address(3))["version"] == version
+    marks = [mark.name for mark in cluster.directory.glob("data-*/cartwheel.version-*")]
+    assert marks == ([] if version == 1 else [f"cartwheel.version-{version}"] * 3)
 
 
 @pytest.mark.parametrize("source", ["../backup", "../encrypted-backup --key-file ../backup.key"], ids=["plain", "key"])
-def test_the_backup_is_restored(empty_node, source):
+def test_the_backup_is_restored(release, version, empty_node, source):
     empty_node.command(f"restore {source} --timeout 60s")
     check_keys(empty_node)
     check_users(empty_node)
+    if version >= 2:
+        check_script_and_table(empty_node, release, index_may_lag=True)
 
 
-def test_the_exports_are_imported(release, empty_node):
+def test_the_exports_are_imported(release, version, empty_node):
     with empty_node.client() as client:
         contents.buckets(client)
+        if version >= 2:
+            contents_v2.buckets(client)
     for export in (release / "export").iterdir():
-        if export.stem in contents.BUCKETS:
+        if export.stem in contents.BUCKETS | contents_v2.BUCKETS:
             empty_node.command(f"import {export.stem} ../export/{export.name} --timeout 60s")
     check_keys(empty_node)
+    if version >= 2:
+        access_key = empty_node.command("user add-access-key admin")
+        with empty_node.client() as client, empty_node.dynamodb(access_key) as dynamodb:
+            table.create(dynamodb)
+            empty_node.command(f"import {table.NAME} ../export/{table.NAME}.jsonl --timeout 60s")
+            table.wait_for_index(dynamodb)
+            table.check(client, dynamodb)
 
 
 def sections(folder):
