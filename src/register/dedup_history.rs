@@ -36,7 +36,7 @@ impl DedupHistories {
     /// No shorter record is that of a hot item.
     pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
 
-    /// Makes the history of a key end with the entries of a record. Without an overlap, the history begins anew.
+    /// Makes the history of a key end with the entries of a record. Without an overlap, the history is reset.
     pub(super) fn follow(&mut self, key: &[u8], record: &DedupEntries) {
         let key = xxh3_128(key);
         let mut history = self.by_key.remove(&key).unwrap_or_default();
