@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Doubtful, SetSums};
 use crate::gc::SliceClock;
+use crate::key::KeyHash;
 use crate::limits::{LEAF_PART_RECORDS, RANGE_BYTES_MAX};
 use crate::merkle::{Fingerprint, TreeNode};
 use crate::store::{Range, RangeRead, StoredKey, successor};
@@ -175,11 +177,13 @@ pub(super) fn range(node: TreeNode, partition_bits: u8, after: &Bytes) -> Range 
     Range::of_records(first.max(successor(after)), until, usize::MAX, RANGE_BYTES_MAX)
 }
 
-/// A key and the short fingerprint of its record; `None` if either is corrupt.
+/// A key and the short fingerprint of its record, which no other key shares; `None` if either is corrupt.
 pub(super) fn fingerprint(key: &Bytes, record: &Bytes) -> Option<(StoredKey, u64)> {
     let key = StoredKey::parse(key.clone()).ok()?;
     let digest = Record::digest_of(record).ok()?;
-    let fingerprint = Fingerprint::of(key.hash(), digest).short();
+    // The keys of one partition key share their hash, and records without versions can share their digest.
+    let hash = if key.bucket().is_partitioned() { KeyHash(xxh3_64(key.as_bytes())) } else { key.hash() };
+    let fingerprint = Fingerprint::of(hash, digest).short();
     Some((key, fingerprint))
 }
 /// The detail in which a pull describes the local records to the peer.

@@ -325,6 +325,21 @@ mod tests {
     }
 
     #[test]
+    fn equal_tombstones_under_one_partition_key_leave_a_pull_complete() {
+        let bucket = BucketId(0xC000_0001);
+        assert!(bucket.is_partitioned());
+        let slice = SliceId { partition: KeyHash(7).partition(BITS), keyspace: Keyspace(3) };
+        let key = |name: &[u8]| StoredKey::new(slice, KeyHash(7), bucket, name).as_bytes().clone();
+        let there = Records::from([b"p/a", b"p/b"].map(|name| (key(name), Record::new().encode())));
+        let mut pulling = Pulling::new(0);
+        let nothing = contents(&Records::new(), leaves(&there)[0], &Arc::default());
+        pulling.add(Contents { sums: Some(SetSums::of([])), ..nothing });
+        let mut reply = RecordsReply::new(pulling.next().unwrap(), BITS, Arc::default());
+        reply.read(read(&there, &reply.range().unwrap()));
+        assert!(reply.finish(0).is_whole, "tombstone GC would never purge them");
+    }
+
+    #[test]
     fn a_pull_returns_only_the_records_that_the_requester_lacks() {
         let all = records();
         assert_eq!(pulled(&all, &all), Records::new());
