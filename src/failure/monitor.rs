@@ -21,7 +21,7 @@ use crate::time::Moment;
 /// A delay is a stall if it exceeds the tolerance, and this multiple of the other nodes' delays.
 const OUTLIER_FACTOR: u32 = 4;
 
-/// The number of peers that are probed for comparison.
+/// The number of peers that are probed for comparison, for each link that has just stalled.
 const WITNESSES: usize = 4;
 
 /// Bounds the cost of probes in a large cluster in which all replies are late.
@@ -285,6 +285,7 @@ impl Monitor {
         if self.doubts_itself(now) {
             concern = Some(Concern::Late);
         }
+        let mut new_stalls = 0;
         for peer in self.peers.values_mut().filter(|peer| peer.is_linked) {
             if peer.rank(self.node, now) != Rank::Healthy {
                 peer.watch(Concern::Relay, now);
@@ -292,6 +293,7 @@ impl Monitor {
             }
             // The witnesses must hear of a stall at once, and say whether they still reach the peer.
             if peer.has_just_stalled(now) {
+                new_stalls += 1;
                 concern = Some(Concern::Late);
             }
         }
@@ -300,7 +302,8 @@ impl Monitor {
         };
         // Each node takes its successors, which spreads the probes over a large cluster.
         let successors = self.peers.range(self.node..).chain(self.peers.range(..self.node));
-        let witnesses = successors.filter(|(_, peer)| !peer.is_avoided(now)).take(WITNESSES);
+        // A node whose links all hang must find a majority of them stalled, which takes one timeout for each wave of probes.
+        let witnesses = successors.filter(|(_, peer)| !peer.is_avoided(now)).take(WITNESSES * new_stalls.max(1));
         for witness in Vec::from_iter(witnesses.map(|(node, _)| *node)) {
             self.watch(witness, concern, now);
         }

@@ -231,3 +231,23 @@ fn members_behind_closed_links_count_as_up_unless_every_open_link_is_down() {
     };
     assert_eq!([sickness(14, 20), sickness(0, 14)], [None, Some(Sickness::NoQuorum)]);
 }
+
+#[test]
+fn a_node_whose_forty_links_hang_finds_itself_sick_within_three_timeouts() {
+    let mut monitor = Monitor::new(id(A), Duration::from_millis(50));
+    monitor.set_members(&BTreeMap::from_iter((0..=40).map(|index| (id(index), Some(IncarnationId(1))))));
+    let at = |millis: u64| Moment::from_micros(millis * 1000);
+    for now in (0..5000).step_by(5).map(at) {
+        for peer in monitor.tick(Delays::default(), now) {
+            monitor.on_reply(peer, Some(Monitor::new(peer, Duration::from_millis(50)).report(now)), now);
+        }
+    }
+    assert_eq!(monitor.ranking(at(5000)).sickness, None);
+    for owner in [20, 30] {
+        monitor.watch(id(owner), Concern::Late, at(5000));
+    }
+    for now in (5000..5150).step_by(5).map(at) {
+        monitor.tick(Delays::default(), now);
+    }
+    assert_eq!(monitor.ranking(at(5150)).sickness, Some(Sickness::Network));
+}
