@@ -84,6 +84,7 @@ fn left_over(fault_injector: &FaultInjector, key: &BucketKey) -> Option<String> 
             (_, true) if found != first => "other bytes than the first owner",
             _ => return None,
         };
-        Some(format!("node {node} has {what} of {key}: {record:?}"))
+        let first = first.as_ref().map(Record::decode);
+        Some(format!("node {node} has {what} of {key}: {record:?}; the first of the owners {owners:?} has {first:?}"))
     })
 }

@@ -3,6 +3,7 @@
 mod process_time;
 mod summary;
 
+use std::fmt;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::thread::available_parallelism;
@@ -12,6 +13,8 @@ use cartwheel_simulation::campaign::{campaign, simulation_of};
 use cartwheel_simulation::{Feature, Features, Report, Simulation};
 use clap::Parser;
 use indicatif::{ProgressBar, ProgressStyle};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::Writer;
 
 use summary::Summary;
 
@@ -25,7 +28,7 @@ struct Arguments {
     /// The first of them. Long campaigns can go on where the last one has ended.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     from: u64,
-    /// One seed alone, and all that happens in it on stdout.
+    /// One seed alone, and all that happens in it on stdout. With RUST_LOG=debug, the logs of its nodes go to stderr.
     #[arg(long, conflicts_with_all = ["runs", "from"])]
     seed: Option<u64>,
     /// Exactly these features in every run, with commas between them; an unknown name lists all. Without it each seed
@@ -91,6 +94,7 @@ impl Arguments {
 
 /// Tells of one seed, free of the machine's time: two of them can be compared.
 fn replay(simulation: Simulation) -> io::Result<bool> {
+    log_to_stderr();
     let (mut out, report) = (io::stdout().lock(), simulation.run());
     writeln!(out, "seed {}, features {}", report.seed, report.features)?;
     for line in &report.trace {
@@ -127,4 +131,14 @@ fn progress_bar(runs: u64) -> ProgressBar {
     let bar = ProgressBar::new(runs);
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} runs, {eta} left");
     style.map(|style| bar.clone().with_style(style)).unwrap_or(bar)
+}
+
+fn log_to_stderr() {
+    let Ok(filter) = EnvFilter::try_from_default_env() else {
+        return;
+    };
+    // With the time of the trace, `sort -n` merges the two.
+    let timer: fn(&mut Writer<'_>) -> fmt::Result =
+        |out| write!(out, "{:>12}", turmoil::sim_elapsed().unwrap_or_default().as_micros());
+    tracing_subscriber::fmt().with_env_filter(filter).with_timer(timer).with_writer(io::stderr).init();
 }
