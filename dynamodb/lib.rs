@@ -22,7 +22,7 @@ mod store;
 mod tables;
 mod writes;
 
-pub use indexer::start_indexer;
+pub use indexer::{is_indexer_position, start_indexer};
 pub use keys::{entry_keys, item_key};
 pub use port::start_port;
 pub use rules::item_rules;

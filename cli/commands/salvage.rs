@@ -16,6 +16,7 @@ use cartwheel::store::{Family, StoredKey, successor};
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::reason_of_refusal;
 use cartwheel_client::Client;
+use cartwheel_dynamodb::is_indexer_position;
 use cartwheel_storage::{holds_store, is_open};
 use clap::{Args, ValueHint};
 use futures::future::join_all;
@@ -144,7 +145,7 @@ impl Salvage {
             return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
         // The record of a transaction means nothing without its intents, and the indexer indexes salvaged items.
-        if bucket.holds_transactions() || bucket.holds_indexes() {
+        if bucket.holds_transactions() || bucket.holds_indexes() || is_indexer_position(&bucket.name, &key) {
             return None;
         }
         let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);

@@ -21,6 +21,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::sleep;
 
+pub use position::is_indexer_position;
 use schedule::Schedule;
 use visit::{Progress, visit};
 

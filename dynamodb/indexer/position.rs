@@ -2,6 +2,15 @@
 
 use bytes::{Buf, Bytes};
 use cartwheel::table::{TableSchema, revision_of_index};
+use cartwheel::table_buckets::TABLES_BUCKET;
+
+/// The table's id follows it.
+pub const KEY_PREFIX: &str = "cursor/";
+
+/// Whether this key holds an indexer's progress, and so nothing that a client has written.
+pub fn is_indexer_position(bucket: &str, key: &[u8]) -> bool {
+    bucket == TABLES_BUCKET && key.starts_with(KEY_PREFIX.as_bytes())
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Position {

@@ -16,7 +16,7 @@ use cartwheel_actors::Gateway;
 use cartwheel_dynamodb_api::Table;
 use tokio::time::Instant;
 
-use super::position::Position;
+use super::position::{KEY_PREFIX, Position};
 use super::schedule::{Swept, Visited};
 use crate::index_entries::{IndexEntries, decoded};
 use crate::invocation::Invocation;
@@ -126,7 +126,7 @@ impl Visit<'_> {
     }
 
     fn position_key(&self) -> Bytes {
-        format!("cursor/{:08x}", self.table.id).into()
+        format!("{KEY_PREFIX}{:08x}", self.table.id).into()
     }
 
     async fn position(&mut self) -> Result<Position, RequestError> {

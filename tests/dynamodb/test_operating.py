@@ -194,7 +194,8 @@ def test_no_item_expires_after_the_time_to_live_is_disabled(client, table):
 def test_a_salvage_brings_back_and_indexes_items_also_if_a_disabled_time_to_live_has_passed(tmp_path):
     with LocalCluster(tmp_path / "lost", nodes=2, settings={"listen.drain_ms": 0}) as lost:
         client = connect(url_of(lost))
-        table = create_table(client)
+        table = create_table(client, Tags=[{"Key": "team", "Value": "shop"}])
+        eventually(lambda: "cursor/" in lost.run("list", "@tables"))
         set_time_to_live(client, table, enabled=True)
         expires = int(time.time()) + 6
         items = [*ITEMS, item("a", color="red", expires=expires)]
@@ -208,9 +209,13 @@ def test_a_salvage_brings_back_and_indexes_items_also_if_a_disabled_time_to_live
         client = connect(url_of(cluster))
         create_table(client, table)
         eventually(lambda: time.time() > expires + 2)
-        salvage = ("salvage", table, f"--config={lost.directory}/node-2/config.toml", "--write", "--timeout=30s")
+        listing = ("salvage", f"--config={lost.directory}/node-2/config.toml", "--timeout=30s")
+        # Of the buckets that serve tables, only tags are a loss: no index entry, and no cursor of an indexer.
+        assert re.findall(r"^@\S+\t\w*", cluster.run(*listing), re.MULTILINE) == ["@tables\ttags"]
+        salvage = (*listing, table, "--write")
         # An absent item may have been deleted since.
         assert cluster.run(*salvage).count("1 missing but older, 0 written") == len(items)
+        assert scan(client, table) == []
         cluster.run(*salvage, "--older", "--prefix=")
         assert scan(client, table) == items
         eventually(lambda: query_index(client, table, "red") == items)
