@@ -1,7 +1,9 @@
 //! `Query` and `Scan`: one page of the items of a table or an index.
 
+use std::collections::BTreeSet;
+
 use cartwheel_items::{
-    Invalid, Item, Json, Selector, SortCondition, Value, check_index_keys, check_primary_key, is_key_attribute,
+    Invalid, Item, Json, Selector, SortCondition, Value, check_index_keys, check_primary_key, echo, is_key_attribute,
     is_projected, item_size, segment_hash, segment_range,
 };
 use cartwheel_wire::table::{Index, IndexProjection, KeySchema};
@@ -169,8 +171,22 @@ impl<'a> Source<'a> {
         Ok(())
     }
 
+    /// Unlike a local index, a global one fetches nothing that it doesn't project.
+    fn check_selection_is_projected(&self) -> Result<(), Error> {
+        let Some(index) = self.index else { return Ok(()) };
+        let Select::Specific(projection) = &self.request.select else { return Ok(()) };
+        let names = projection.paths().iter().map(|path| path.attribute(&self.request.constants));
+        let missing: BTreeSet<&str> = names.filter(|name| !self.projects(name)).collect();
+        if !index.is_global || missing.is_empty() {
+            return Ok(());
+        }
+        let list = Vec::from_iter(missing).join(", ");
+        Err(Error::parameter(format!("Global secondary index {} does not project [{}]", index.name, echo(&list))))
+    }
+
     async fn read(&self, store: &impl Store, range: Range<'_>) -> Result<Vec<u8>, Error> {
         self.check_keys_are_scalars()?;
+        self.check_selection_is_projected()?;
         let Self { request, table, index, .. } = *self;
         let mut page = Page::default();
         let mut taken = Ok(());
