@@ -141,6 +141,8 @@ def check(client, dynamodb):
 
     # The old records take new writes, to which the index and the time to live apply.
     assert recolor(dynamodb, RECOLORED, "green") == RECOLORED
-    eventually(lambda: query(dynamodb, "color", "green", IndexName="by-color"))
+    green = RECOLORED | {"color": {"S": "green"}}
+    eventually(lambda: query(dynamodb, "color", "green", IndexName="by-color") == [green])
+    assert query(dynamodb, "color", "blue", IndexName="by-color") == []
     dynamodb.put_item(TableName=NAME, Item=EXPIRING | {"expires": {"N": str(int(time.time()) - 60)}})
     eventually(lambda: get(dynamodb, EXPIRING) is None)

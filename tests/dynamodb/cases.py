@@ -4,6 +4,7 @@ import re
 from functools import cached_property
 from itertools import zip_longest
 
+from request_parts import tested_names
 from wire import encode
 
 PAGE = {"Items", "Count", "Order"}
@@ -11,7 +12,7 @@ CONDITION_FAILED = "ConditionalCheckFailedException"
 
 
 class Case:
-    def __init__(self, oracle, operation, request, tables, mistake, ours, theirs, scan):
+    def __init__(self, oracle, operation, request, tables, mistake, ours, theirs, compare):
         self.oracle = oracle
         self.operation = operation
         self.request = request
@@ -19,13 +20,19 @@ class Case:
         self.mistake = mistake
         self.ours = ours
         self.theirs = theirs
-        # Returns all our items of a table or an index.
-        self.scan = scan
+        # Compares a further read of the same table, and returns our result.
+        self.compare = compare
         # Those that differ.
         self.members = {member for member in ours | theirs if ours.get(member) != theirs.get(member)}
         if oracle == "dynalite":
             # Its texts are those of DynamoDB years ago.
             self.members.discard("message")
+
+    def __str__(self):
+        lines = [f"{self.operation} {self.text}"]
+        for name, reply in (("Cartwheel", self.ours), (self.oracle, self.theirs)):
+            lines.append(f"{name}: {encode({member: reply.get(member) for member in {'message', *self.members}})}")
+        return "\n".join(lines)
 
     @cached_property
     def text(self):
@@ -34,8 +41,8 @@ class Case:
     @cached_property
     def judged_items(self):
         """The items on which the servers may disagree whether a condition or a filter holds."""
-        if are_pages(self) and self.members & PAGE:
-            return self.scan(self.tables[0], self.request.get("IndexName"))
+        if are_pages(self) and self.members & PAGE and tested_names(self.request):
+            return self.compare("Scan", self.tables[0].scan(self.request.get("IndexName")))["Items"]
         failed = [reply for reply in (self.ours, self.theirs) if reply.get("error") == CONDITION_FAILED]
         return [failed[0]["State"][0] or {}] if len(failed) == 1 else []
 

@@ -11,6 +11,8 @@ import re
 from functools import wraps
 
 from cases import CONDITION_FAILED, PAGE, are_pages, capacities, differing, messages, same_error, updates, within
+from pages import follows_from_its_parts, scan_with_filter
+from random_values import ATTRIBUTES
 from request_parts import edits, selected_names, tested_names, tests_on
 from wire import encode
 
@@ -55,7 +57,7 @@ def an_update_that_only_removes_creates_no_item(case):
     keys = {i: update["Key"] for i, update in updates(case).items() if only_removes(update)}
     states = differing(case, "State")
     is_it = states and all(ours is None and theirs == keys.get(i) for i, ours, theirs in states)
-    return is_it and {"State", "Attributes", "ConsumedCapacity"}
+    return is_it and "Attributes" not in case.ours and {"State", "Attributes", "ConsumedCapacity"}
 
 
 @of("dynalite", "dynoxide")
@@ -75,13 +77,24 @@ def a_local_index_fetches_the_attributes_that_it_lacks(case):
     """
     if not are_pages(case) or case.request.get("IndexName") != "local":
         return None
-    projection = case.tables[0].projections["local"]
-    if projection["ProjectionType"] == "ALL":
+    [table] = case.tables
+    selected = ATTRIBUTES if case.request.get("Select") == "ALL_ATTRIBUTES" else selected_names(case.request)
+    if not table.unprojected("local", {*selected, *tested_names(case.request)}):
         return None
-    projected = {*case.tables[0].key_names, *case.tables[0].keys["local"], *projection.get("NonKeyAttributes", [])}
-    if tested_names(case.request) - projected:
-        return {*PAGE, "ConsumedCapacity"}
-    return (selected_names(case.request) - projected or case.asks("ALL_ATTRIBUTES")) and {"Items", "ConsumedCapacity"}
+    is_charged = all(ours["CapacityUnits"] > case.ours["ScannedCount"] / 2 for ours, _ in capacities(case))
+    return is_charged and follows_from_its_parts(case) and {*PAGE, "ConsumedCapacity"}
+
+
+@of("dynalite", "dynoxide")
+def a_global_index_refuses_to_select_what_it_lacks(case):
+    """[R Query.Select] The text is DynamoDB's in issue 478 of localstack/localstack, and in PartiQL [C
+    partiqlIndexQualifier]; the order of the names is our choice. The oracles leave the attributes out.
+    """
+    if not case.we_say("does not project") or "error" in case.theirs or case.request["IndexName"] == "local":
+        return None
+    index = case.request["IndexName"]
+    names = sorted(case.tables[0].unprojected(index, selected_names(case.request)))
+    return names and case.ours["message"].endswith(f"{index} does not project [{', '.join(names)}]") and case.members
 
 
 @of("dynoxide")
@@ -111,10 +124,12 @@ def a_projection_in_a_transaction_adds_no_key(case):
     if case.operation != "TransactGetItems" or "error" in case.members:
         return None
     gets = [part.get("Get") for part in case.request["TransactItems"]]
-    items = differing(case, "Responses")
-    return all(ours and ours["Item"] | gets[i]["Key"] == theirs.get("Item") for i, ours, theirs in items) and {
-        "Responses"
-    }
+    for i, ours, theirs in differing(case, "Responses"):
+        selected = selected_names(gets[i])
+        added = {name: value for name, value in gets[i]["Key"].items() if name not in selected}
+        if not (selected and ours) or ours["Item"].keys() & added or ours["Item"] | added != theirs.get("Item"):
+            return None
+    return {"Responses"}
 
 
 @of("dynoxide")
@@ -183,7 +198,11 @@ def a_scan_of_a_local_index_is_charged_to_the_index(case):
     if case.operation != "Scan" or case.request.get("IndexName") != "local":
         return None
     totals = {(reply.get("ConsumedCapacity") or {}).get("CapacityUnits") for reply in (case.ours, case.theirs)}
-    return len(totals) == 1 and {"ConsumedCapacity"}
+    return (
+        len(totals) == 1
+        and all("LocalSecondaryIndexes" in ours for ours, _ in capacities(case))
+        and {"ConsumedCapacity"}
+    )
 
 
 @of("dynoxide")
@@ -194,7 +213,8 @@ def a_backfill_leaves_out_items_whose_keys_do_not_fit(case):
     if case.operation != "Scan" or case.request.get("IndexName") != "global1":
         return None
     fitting = [item for item in case.theirs.get("Items", []) if item.get("g1") != {"S": ""}]
-    return fitting == case.ours.get("Items") != case.theirs.get("Items") and {*PAGE, "ScannedCount"}
+    are_counted = len(fitting) == case.ours.get("Count") == case.ours.get("ScannedCount")
+    return are_counted and fitting == case.ours.get("Items") != case.theirs.get("Items") and {*PAGE, "ScannedCount"}
 
 
 @of("dynoxide")
@@ -221,7 +241,7 @@ def dynalite_lacks_checks(case):
     """
     checks = (
         "Empty attribute name|AttributeDefinitions are not used|a secondary index key|"
-        "when choosing to get|only when Querying|"
+        "when choosing to get|only when Querying|TotalSegments.*less than or equal to 1000000|"
         "ReturnValues can only|returnValuesOnConditionCheckFailure|ConditionalOperator can|IN is not valid for SS"
     )
     is_unread = case.operation == "Scan" and case.we_say("to Boolean|Unexpected token|Consistent reads|is required")
@@ -321,13 +341,13 @@ def verdict(case):
     we_may_accept_more = case.oracle == "dynalite" and case.request.get("ConditionalOperator") == "OR"
     if not are_pages(case):
         return (items or (we_may_accept_more and case.theirs.get("error") == CONDITION_FAILED)) and case.members
-    if selected_names(case.request) or case.request.get("Select") in ("COUNT", "ALL_ATTRIBUTES"):
-        surplus = case.theirs["Count"] - case.ours["Count"]
-        return (surplus if we_may_accept_more else abs(surplus)) <= len(items) and PAGE
+    if case.request != scan_with_filter(case.request):
+        return follows_from_its_parts(case) and PAGE
     ours, theirs = ({encode(item) for item in reply["Items"]} for reply in (case.ours, case.theirs))
     disputed = theirs - ours if we_may_accept_more else theirs ^ ours
     are_stored = ours | theirs <= set(map(encode, case.judged_items))
-    return ours != theirs and are_stored and disputed <= set(map(encode, items)) and PAGE
+    are_counted = len(ours) == len(case.ours["Items"]) == case.ours["Count"]
+    return ours != theirs and are_stored and are_counted and disputed <= set(map(encode, items)) and PAGE
 
 
 def misjudged_by(*oracles):

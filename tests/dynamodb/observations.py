@@ -1,5 +1,6 @@
 """What a server answers to a request, without what DynamoDB leaves open: orders, page borders, estimates."""
 
+from random_requests import MAX_SEGMENTS
 from wire import encode, eventually
 
 WRITES = {"PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem", "TransactWriteItems"}
@@ -31,7 +32,8 @@ def observe(server, operation, request, targets):
 
 def all_pages(server, operation, request, first, table):
     pages = [first]
-    for segment in range(request.get("TotalSegments") or 1):
+    # Only a mistake has more segments, and an oracle may overlook it.
+    for segment in range(min(request.get("TotalSegments") or 1, MAX_SEGMENTS)):
         if segment:
             request = request | {"Segment": segment}
             pages.append(server(operation, request))
@@ -44,13 +46,17 @@ def all_pages(server, operation, request, first, table):
     if "Limit" not in request and len(pages) == 1:
         result["ConsumedCapacity"] = first.get("ConsumedCapacity")
     if "Items" in first:
-        items = [item for page in pages for item in page["Items"]]
-        is_ordered = operation == "Query" and "IndexName" not in request
-        result["Items"] = items if is_ordered else sorted(items, key=encode)
-        if operation == "Query":
-            result["Order"] = [
-                item[name] for name in table.keys[request.get("IndexName")][1:] for item in items if name in item
-            ]
+        result |= arranged(operation, request, [item for page in pages for item in page["Items"]], table)
+    return result
+
+
+def arranged(operation, request, items, table):
+    """The items, sorted unless their order is defined, and the sort keys of a Query as "Order"."""
+    is_ordered = operation == "Query" and "IndexName" not in request
+    result = {"Items": items if is_ordered else sorted(items, key=encode)}
+    if operation == "Query":
+        names = table.keys[request.get("IndexName")][1:]
+        result["Order"] = [item[name] for name in names for item in items if name in item]
     return result
 
 

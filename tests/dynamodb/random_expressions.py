@@ -54,8 +54,9 @@ class Expressions:
                 chosen.append((path, tag))
         return chosen
 
-    def projection(self):
-        return ", ".join(self.path(path) for path, _ in self.disjoint_paths([(("pk",), None)]))
+    def projection(self, avoided):
+        paths = [path for path, _ in self.disjoint_paths([(("pk",), None)]) if path[0] not in avoided]
+        return ", ".join(map(self.path, paths)) or "pk"
 
     def condition(self, depth=2):
         random = self.random

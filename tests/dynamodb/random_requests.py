@@ -3,6 +3,7 @@
 from random_expressions import Expressions, comparison, legacy_conditions, legacy_updates, sort_comparison
 from random_values import ATTRIBUTES, KEY_TYPES, attributes, key_value
 
+MAX_SEGMENTS = 3
 PROJECTIONS = [
     {"ProjectionType": "ALL"},
     {"ProjectionType": "ALL"},
@@ -61,6 +62,16 @@ class Table:
             "GlobalSecondaryIndexUpdates": updates,
             "AttributeDefinitions": self.definitions(),
         }
+
+    def unprojected(self, index, names):
+        """Those of the attribute names that an index lacks."""
+        projection = self.projections[index]
+        if projection["ProjectionType"] == "ALL":
+            return set()
+        return set(names) - {*self.key_names, *self.keys[index], *projection.get("NonKeyAttributes", [])}
+
+    def scan(self, index):
+        return {"TableName": self.name} | ({"IndexName": index} if index else {})
 
     def key(self):
         choices = {"pk": 3 if "sk" in self.key_names else None, "sk": None}
@@ -128,13 +139,14 @@ class Requests:
         request |= self.maybe(0.7, "ReturnValues", "NONE", "ALL_OLD", *more)
         return request | self.maybe(0.1, "ReturnItemCollectionMetrics", "SIZE", "NONE")
 
-    def projected(self, request, is_legacy=False):
+    def projected(self, request, is_legacy=False, avoided=()):
         if self.chance(0.5):
             return request
         if is_legacy:
-            request["AttributesToGet"] = self.random.sample([*ATTRIBUTES, "pk"], 3)
+            names = self.random.sample([*ATTRIBUTES, "pk"], 3)
+            request["AttributesToGet"] = [name for name in names if name not in avoided] or ["pk"]
         else:
-            request["ProjectionExpression"] = Expressions(self.random, request).projection()
+            request["ProjectionExpression"] = Expressions(self.random, request).projection(avoided)
         return request
 
     def get(self):
@@ -156,7 +168,9 @@ class Requests:
             else:
                 request["FilterExpression"] = Expressions(self.random, request).condition()
         if self.chance(0.8):
-            return table, self.projected(request, bool(legacy_filter))
+            # A global index refuses to select what it lacks.
+            avoided = table.unprojected(index, ATTRIBUTES) if index != "local" and self.chance(0.8) else ()
+            return table, self.projected(request, bool(legacy_filter), avoided)
         choices = ["COUNT", "ALL_PROJECTED_ATTRIBUTES"] if index else ["COUNT"]
         if index == "local" or table.projections[index]["ProjectionType"] == "ALL":
             choices.append("ALL_ATTRIBUTES")
@@ -183,7 +197,7 @@ class Requests:
     def scan(self):
         _, request = self.page("ScanFilter" if self.chance(0.25) else None)
         if self.chance(0.2):
-            request |= {"Segment": 0, "TotalSegments": self.random.randint(1, 3)}
+            request |= {"Segment": 0, "TotalSegments": self.random.randint(1, MAX_SEGMENTS)}
         return request
 
     def batch_get(self):

@@ -48,9 +48,13 @@ def tested_names(request):
     return {*legacy_tests(request), *(path_of(request, text)[0] for text in paths)}
 
 
+def selected_paths(request):
+    texts = re.findall(OPERAND, request.get("ProjectionExpression", ""))
+    return [(name,) for name in request.get("AttributesToGet", [])] + [path_of(request, text) for text in texts]
+
+
 def selected_names(request):
-    paths = re.findall(OPERAND, request.get("ProjectionExpression", ""))
-    return {*request.get("AttributesToGet", []), *(path_of(request, text)[0] for text in paths)}
+    return {path[0] for path in selected_paths(request)}
 
 
 def edits(update):

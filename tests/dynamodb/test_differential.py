@@ -2,9 +2,11 @@
 
 DYNAMODB_REQUESTS is their number for each oracle, not counting further pages and the reads of the state.
 DYNAMODB_SEED is the seed of the first round. A failure names the seed of its round, which repeats it at once.
+The run goes on after a failure, and fails at its end.
 """
 
 import os
+import traceback
 import uuid
 from collections import Counter
 from contextlib import closing
@@ -23,10 +25,7 @@ from wire import Connection, encode
 REQUESTS = int(os.environ.get("DYNAMODB_REQUESTS", 2000))
 SEED = int(os.environ.get("DYNAMODB_SEED", 1))
 ROUND_REQUESTS = 500
-
-
-def scan_of(table, index):
-    return {"TableName": table.name} | ({"IndexName": index} if index else {})
+MAX_FAILURES = 1000
 
 
 class Comparison:
@@ -39,31 +38,65 @@ class Comparison:
         # Requests that have succeeded at both servers, with equal results.
         self.agreed = Counter()
         self.differences = Counter()
+        self.read_back = 0
+        # The seed of each.
+        self.failures = []
+        # Our items of this round as they were last read back, by table and key.
+        self.items = {}
 
     def compare(self, operation, request, targets=(), mistake=None):
-        ours, theirs = (observe(server, operation, request, targets) for server in (self.ours, self.theirs))
-        assert ours.get("status", 400) == 400, f"seed {self.seed}: {operation} {encode(request)}: {ours}"
+        case, differences = self.judge(operation, request, targets, mistake)
         self.sent[operation] += 1
-        case = Case(self.oracle, operation, request, [table for table, _ in targets], mistake, ours, theirs, self.scan)
-        if case.members:
-            self.differences.update(explain(case) or self.fail(case))
-        elif "error" not in ours:
+        self.differences.update(differences)
+        if not case.members and "error" not in case.ours:
             self.agreed[operation] += 1
+        if "State" in case.ours:
+            self.read_back += len(targets)
+            self.check_that_a_refusal_changes_nothing(case, targets)
         if "State" in case.members:
-            self.repair(targets, ours["State"])
-        return ours
+            self.repair(targets, case.ours["State"])
+        return case.ours
 
-    def scan(self, table, index):
-        return observe(self.ours, "Scan", scan_of(table, index), [(table, None)])["Items"]
+    def judge(self, operation, request, targets, mistake=None):
+        """Asks both servers. Returns the case, and the names of its known differences."""
 
-    def fail(self, case):
-        lines = [f"seed {self.seed}: {case.operation} {encode(case.request)}"]
-        for name, reply in (("Cartwheel", case.ours), (self.oracle, case.theirs)):
-            lines.append(f"{name}: {encode({member: reply.get(member) for member in {'message', *case.members}})}")
-        pytest.fail("\n".join(lines))
+        def compare_read(operation, request):
+            return self.judge(operation, request, targets)[0].ours
+
+        ours, theirs = (observe(server, operation, request, targets) for server in (self.ours, self.theirs))
+        assert ours.get("status", 400) == 400, f"{operation} {encode(request)}: {ours}"
+        tables = [table for table, _ in targets]
+        case = Case(self.oracle, operation, request, tables, mistake, ours, theirs, compare_read)
+        differences = explain(case) if case.members else []
+        if differences is None:
+            self.fail(str(case))
+        return case, differences or []
+
+    def check_that_a_refusal_changes_nothing(self, case, targets):
+        """The oracle's state can't show this where it is known to accept the write."""
+        for (table, key), item in zip(targets, case.ours["State"], strict=True):
+            place = (table.name, str(key))
+            if "error" in case.ours and item != self.items.get(place):
+                self.fail(f"a refused write has changed {key}: {case}")
+            self.items[place] = item
+
+    def fail(self, text):
+        self.failures.append(self.seed)
+        print(f"\nFAILED with {self.oracle}, seed {self.seed}: {text}", flush=True)
+
+    def run(self):
+        while self.sent.total() < REQUESTS and len(self.failures) < MAX_FAILURES:
+            try:
+                self.run_round()
+            except Exception as error:
+                self.fail(traceback.format_exc())
+                # The next round has tables of its own, but the same connections.
+                if isinstance(error, OSError):
+                    return
+            self.seed += 1
 
     def repair(self, targets, items):
-        """After a known difference, gives the oracle our items."""
+        """After a difference, gives the oracle our items."""
         for (table, key), item in zip(targets, items, strict=True):
             if item:
                 assert self.theirs("PutItem", {"TableName": table.name, "Item": item}) == {}
@@ -71,6 +104,7 @@ class Comparison:
                 assert self.theirs("DeleteItem", {"TableName": table.name, "Key": key}) == {}
 
     def run_round(self):
+        self.items.clear()
         random = Random(self.seed)
         prefix = uuid.uuid4().hex[:8]
         tables = [Table(random, f"{prefix}-{number}") for number in range(2)]
@@ -85,9 +119,8 @@ class Comparison:
             self.switch_time_to_live(tables[1])
         for table in tables:
             for index in table.keys:
-                self.compare("Scan", scan_of(table, index), [(table, None)])
+                self.compare("Scan", table.scan(index), [(table, None)])
             self.compare("DeleteTable", {"TableName": table.name})
-        self.seed += 1
 
     def create(self, random, table):
         creation = table.creation()
@@ -132,12 +165,13 @@ class Comparison:
 def test_random_requests_have_the_results_of_the_oracle(endpoint, oracle):
     with getattr(oracles, oracle)() as url, closing(Connection(url)) as theirs, closing(Connection(endpoint)) as ours:
         comparison = Comparison(oracle, ours, theirs)
-        while comparison.sent.total() < REQUESTS:
-            comparison.run_round()
+        comparison.run()
     sent = comparison.sent
     print(f"\n{oracle}: {sent.total()} requests, of which {comparison.agreed.total()} have succeeded alike")
+    print(f"not counted: {comparison.read_back} compared reads of the state, and all further pages")
     for name, count in comparison.differences.most_common():
         print(f"{count:8} {name}")
+    assert not comparison.failures, f"the output has the failures of the seeds {sorted(set(comparison.failures))}"
     assert comparison.agreed.total() > 0.45 * sent.total()
     assert comparison.differences.total() < 0.2 * sent.total()
     for operation, count in sent.items():
