@@ -13,6 +13,7 @@
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later
 //!   ├── recovery         fences and rebuilds registers        an attempt, repeated later
 //!   ├── catch-up         ends the pulls of proposers          an attempt, repeated after the next pull
+//!   ├── dedup backfill   pulls dedup histories from owners    a backfill, repeated later
 //!   ├── hint store       hinted handoff                       pulls in progress, repeated later
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
 //!   ├── release          reports former slices as empty       nothing

@@ -22,6 +22,9 @@ const HOLD_TIME: Duration = Duration::from_secs(5);
 /// The same after an overload, from which the client has to back off.
 const OVERLOAD_HOLD_TIME: Duration = Duration::from_millis(500);
 
+/// The same for an SDK's retry whose proposer may be backfilling the item's dedup history.
+const BACKFILL_HOLD_TIME: Duration = Duration::from_secs(1);
+
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
@@ -57,6 +60,12 @@ impl Hold {
             RequestError::WrongStamp { .. } | RequestError::LayoutUndecided { .. } => self.0.elapsed() < HOLD_TIME,
             _ => error.is_worth_a_retry() && self.0.elapsed() < HOLD_TIME,
         }
+    }
+
+    fn awaits_backfill(&self, request: &KeyRequest, error: &RequestError) -> bool {
+        matches!(request, KeyRequest::Put(Put { operation: Operation::WriteItem { is_retry: true, .. }, .. }))
+            && *error == RequestError::RetryTooLate
+            && self.0.elapsed() < BACKFILL_HOLD_TIME
     }
 
     pub async fn pause(&self) {
@@ -170,14 +179,19 @@ impl<'a> Session<'a> {
                     }
                     self.stamp(&mut requests[index]);
                 }
-                if hold.outlasts(error) {
+                if hold.outlasts(error) || hold.awaits_backfill(&requests[index], error) {
                     open.push(index);
                 }
             }
             if open.is_empty() {
                 break;
             }
-            hold.pause().await;
+            // A backfill is slow, and each attempt of a retry whose outcome is no longer kept writes its item.
+            if open.iter().all(|index| matches!(replies[*index], Err(RequestError::RetryTooLate))) {
+                sleep(BACKOFF_MAX).await;
+            } else {
+                hold.pause().await;
+            }
             let again = open.iter().map(|index| (requests[*index].clone(), is_in_doubt[*index])).collect();
             for (index, reply) in open.into_iter().zip(self.attempt(again, true).await) {
                 replies[index] = reply;

@@ -448,20 +448,24 @@ planted_bugs! {
     IgnoreWatchedKeys,
     /// A proposer stores the writes of a script that it has stopped at a limit.
     KeepAStoppedScript,
-/// The DynamoDB port gives each attempt of an SDK's call a request id of its own.
-IgnoreTheInvocationId,
-/// An SDK's retry runs although the item may have evicted the dedup entry of the first attempt.
-RunAForgottenRetry,
-/// A read of a global index returns the item of a stale entry.
-TrustAnIndexEntry,
-/// The indexer writes no missing entry.
-SkipIndexRepair,
-/// The indexer removes no stale entry.
-SkipIndexSweep,
-/// A stale index entry is deleted even if it was written again meanwhile.
-RemoveAChangedIndexEntry,
-/// An item expires although its table's time to live was disabled.
-ExpireWithoutATimeToLive,
+    /// The DynamoDB port gives each attempt of an SDK's call a request id of its own.
+    IgnoreTheInvocationId,
+    /// An SDK's retry runs although the item may have evicted the dedup entry of the first attempt.
+    RunAForgottenRetry,
+    /// A read of a global index returns the item of a stale entry.
+    TrustAnIndexEntry,
+    /// The indexer writes no missing entry.
+    SkipIndexRepair,
+    /// The indexer removes no stale entry.
+    SkipIndexSweep,
+    /// A stale index entry is deleted even if it was written again meanwhile.
+    RemoveAChangedIndexEntry,
+    /// An item expires although its table's time to live was disabled.
+    ExpireWithoutATimeToLive,
+    /// An owner takes the dedup history of a hot item for complete after a restart, or after missed records.
+    IgnoreDedupHistoryGap,
+    /// An owner does not backfill a dedup history from its peers.
+    SkipDedupBackfill,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.

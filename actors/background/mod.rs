@@ -14,6 +14,7 @@ mod bucket_sizes;
 mod catch_up;
 mod cleanup;
 mod context;
+mod dedup_backfill;
 mod deleted_buckets;
 mod deliveries;
 mod exchange;
@@ -37,7 +38,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel::message::client::BucketSizes;
-use cartwheel::message::register::PromisesRaise;
+use cartwheel::message::register::{DedupHistoryPull, PromisesRaise};
 use cartwheel::message::tree::{RecordsPull, SizesQuery, SizesShared, SliceClocksQuery, TreeChildren, TreeRoots};
 
 use crate::bridge::Router;
@@ -50,6 +51,7 @@ pub use catch_up::catch_up;
 pub use cleanup::cleanup;
 pub use context::JobActor;
 pub use context::{NodeContext, Published};
+pub use dedup_backfill::backfill_dedup_histories;
 pub use deleted_buckets::sweep_deleted_buckets;
 pub use expiry::expire;
 pub use gc::GcActor;
@@ -68,6 +70,7 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
+    node.route(router, async |node, pull: DedupHistoryPull| dedup_backfill::page(&node, pull).await);
     node.route(router, async |node, BucketSizes {}| Ok(node.current_sizes().await));
     node.route(router, async |node, query: SizesQuery| node.local_sizes(query).await);
     node.route(router, async |node, SizesShared {}| {

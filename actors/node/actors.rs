@@ -11,8 +11,9 @@ use tokio::sync::oneshot;
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, catch_up, cleanup,
-    expire, publish_sizes, recover, release_slices, scrub, sweep_deleted_buckets, trim,
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor,
+    backfill_dedup_histories, catch_up, cleanup, expire, publish_sizes, recover, release_slices, scrub,
+    sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
@@ -63,6 +64,7 @@ impl NodeParts {
         supervision.start("gc", mailboxes.gc, GcActor::new(node()));
         self.start_job("recovery", recover);
         self.start_job("catch-up", catch_up);
+        self.start_job("dedup backfill", backfill_dedup_histories);
         self.start_job("cleanup", cleanup);
         self.start_job("release", release_slices);
         self.start_job("deleted buckets", sweep_deleted_buckets);

@@ -9,6 +9,7 @@ pub(super) const SELDOM: &[&str] = &[
     "a store whose peers knew that it was rolled back",
     "an old snapshot that was restored",
     "a commit of replicas by zone",
+    "a retry on a hot DynamoDB item",
     "a register that an old copy has written",
     "an old copy of a single node that was refused",
 ];

@@ -10,7 +10,7 @@ use crate::register::{Ballot, Round, Stage, Standing};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
 use crate::time::WallTime;
-use crate::version::Origin;
+use crate::version::{Origin, Stamp};
 
 /// Requests to the acceptors of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,4 +132,23 @@ pub struct RecoveredPromises {
     pub rounds: Vec<(SliceId, Round)>,
     /// The origin of each shard when it gave these promises, in the order of the shards.
     pub origins: Vec<Origin>,
+}
+
+/// Asks an owner for the dedup entries of a hot item that precede the sender's dedup history (CONSENSUS.md, "Retries").
+/// The reply is `None` if the two histories don't overlap.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DedupHistoryPull {
+    pub slice: SliceId,
+    /// The XXH3-128 hash of the item's stored key, high half first.
+    pub key_hash: [u64; 2],
+    /// The first entries of the sender's history, encoded as in a record.
+    pub head: Bytes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DedupHistoryPage {
+    /// Up to 16 384 entries, oldest first, which end just before the request's `head`.
+    pub entries: Bytes,
+    /// The highest stamp of the entries before this page.
+    pub forgotten: Stamp,
 }

@@ -15,6 +15,7 @@ use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
 use crate::message::client::{ItemFailure, RequestError, Sibling};
 use crate::message::encode;
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
+use crate::store::StoredKey;
 use crate::time::WallTime;
 use crate::usage::{Growth, Shortage};
 use crate::version::{Attributes, Dot, Extras, Record, RequestId, Stamp, Unresolved, Value, Version};
@@ -123,12 +124,12 @@ impl Register {
     }
 
     /// Adds the dedup entries to the history of the register's stored key.
-    pub(crate) fn note_entries(&self, key: &[u8], histories: &mut DedupHistories) {
+    pub(crate) fn note_entries(&self, key: &StoredKey, histories: &mut DedupHistories) {
         histories.follow(key, &self.entries);
     }
 
     /// Looks up the retries of a proposal whose dedup entries may be evicted.
-    pub(crate) fn recall_entries(&mut self, key: &[u8], histories: &mut DedupHistories, proposal: &Proposal) {
+    pub(crate) fn recall_entries(&mut self, key: &StoredKey, histories: &mut DedupHistories, proposal: &Proposal) {
         histories.recall(key, &mut self.entries, &proposal.operations);
     }
 

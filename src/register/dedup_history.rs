@@ -2,14 +2,21 @@
 //! (CONSENSUS.md, "Retries").
 //!
 //! An SDK's retry has no stamp, so it may run only if all entries of the last minutes are known. A record has room for
-//! far fewer. The entries of successive records overlap, and an owner joins them into one list without a gap.
+//! far fewer. The entries of successive records overlap, and an owner joins them into one list without a gap. An
+//! owner that has restarted, is new, or has missed records backfills the earlier entries from another owner.
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::dedup::{DedupEntries, ENTRY_LEN, Entry, Recalled, id_of, stamp, version_of};
 use super::operation::Operation;
+use crate::failpoints::{self, PlantedBug};
+use crate::key::BucketId;
+use crate::message::register::{DedupHistoryPage, DedupHistoryPull};
+use crate::store::{SliceId, StoredKey};
+use crate::time::WallTime;
 use crate::version::Stamp;
 
 /// 8 MiB for a shard: three minutes of 1400 writes a second.
@@ -18,18 +25,28 @@ const ENTRIES_MAX: usize = 256 * 1024;
 /// The entries from which an item is hot. Its record has not evicted a recent entry yet.
 const HOT_ENTRIES: usize = 128;
 
+/// 540 kB.
+const PAGE_ENTRIES: usize = 16 * 1024;
+
+/// The other owners may be unreachable at first, or be backfilling too.
+const BACKFILL_ATTEMPTS: u8 = 20;
+
 /// The histories of one shard, by the hashes of their stored keys.
 #[derive(Debug, Default)]
-pub(crate) struct DedupHistories {
-    by_key: BTreeMap<u128, History>,
+pub struct DedupHistories {
+    by_key: BTreeMap<[u64; 2], History>,
     entries: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct History {
+    slice: SliceId,
+    bucket: BucketId,
+
     /// The highest stamp of the entries before the first one.
     forgotten: Stamp,
     entries: VecDeque<Entry>,
+    backfill_attempts_left: u8,
 }
 
 impl DedupHistories {
@@ -37,9 +54,8 @@ impl DedupHistories {
     pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
 
     /// Makes the history of a key end with the entries of a record. Without an overlap, the history is reset.
-    pub(super) fn follow(&mut self, key: &[u8], record: &DedupEntries) {
-        let key = xxh3_128(key);
-        let mut history = self.by_key.remove(&key).unwrap_or_default();
+    pub(super) fn follow(&mut self, key: &StoredKey, record: &DedupEntries) {
+        let mut history = self.by_key.remove(&hash_of(key)).unwrap_or_else(|| History::new(key, Stamp::ZERO));
         self.entries -= history.entries.len();
         if record.len() < HOT_ENTRIES {
             return;
@@ -47,29 +63,80 @@ impl DedupHistories {
         match history.start_of(record.entries()) {
             // The entries from there on may be those of a record that was never chosen.
             Some(start) => history.entries.truncate(start),
-            None => history = History { forgotten: record.evicted(), entries: VecDeque::new() },
+            None if failpoints::is_planted(PlantedBug::IgnoreDedupHistoryGap) => {}
+            None => history = History::new(key, record.evicted()),
         }
         // The record lowers a stamp from clocks that were ahead.
         history.forgotten = history.forgotten.min(record.evicted());
         history.entries.extend(record.entries());
         self.entries += history.entries.len();
-        self.by_key.insert(key, history);
+        self.by_key.insert(hash_of(key), history);
         while self.entries > ENTRIES_MAX {
             self.forget_oldest();
         }
     }
 
     /// Gives a record's entries what the history knows of the operations that they would refuse.
-    pub(super) fn recall(&mut self, key: &[u8], record: &mut DedupEntries, operations: &[Operation]) {
+    pub(super) fn recall(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
         let wanted = record.ids_in_doubt(operations);
         if wanted.is_empty() {
             return;
         }
         self.follow(key, record);
-        if let Some(history) = self.by_key.get(&xxh3_128(key)) {
+        if let Some(history) = self.by_key.get_mut(&hash_of(key)) {
+            // The earlier attempts may all have met a network partition.
+            history.backfill_attempts_left = history.backfill_attempts_left.max(1);
             let entries = history.entries.iter().filter(|entry| wanted.contains(&id_of(entry))).copied().collect();
             record.set_recalled(Recalled { ids: wanted, entries, forgotten: history.forgotten });
         }
+    }
+
+    /// The first request of a backfill for each history that lacks entries since `oldest`. Each call counts as an attempt.
+    pub fn take_due_backfills(&mut self, oldest: WallTime) -> Vec<(BucketId, DedupHistoryPull)> {
+        let mut pulls = Vec::new();
+        for (key_hash, history) in &mut self.by_key {
+            if history.backfill_attempts_left > 0 && history.forgotten.time() >= oldest {
+                history.backfill_attempts_left -= 1;
+                pulls.push((history.bucket, history.pull(*key_hash)));
+            }
+        }
+        pulls
+    }
+
+    /// The reply to a peer's backfill.
+    pub fn page(&self, pull: &DedupHistoryPull) -> Option<DedupHistoryPage> {
+        let history = self.by_key.get(&pull.key_hash)?;
+        let end = history.start_of(pull.head.as_chunks().0)?;
+        let start = end.saturating_sub(PAGE_ENTRIES);
+        let forgotten = history.entries.range(..start).map(stamp).fold(history.forgotten, Stamp::max);
+        Some(DedupHistoryPage { entries: encode(history.entries.range(start..end)), forgotten })
+    }
+
+    /// Prepends a peer's page to a history. Returns the request for the preceding page, unless the history is complete
+    /// since `oldest`, the peer has no more entries, or the shard has no room.
+    pub fn backfill(
+        &mut self,
+        pull: &DedupHistoryPull,
+        page: &DedupHistoryPage,
+        oldest: WallTime,
+    ) -> Option<DedupHistoryPull> {
+        let history = self.by_key.get_mut(&pull.key_hash)?;
+        let (entries, rest) = page.entries.as_chunks();
+        // The history may have been reset or shortened since the request.
+        if entries.is_empty() || !rest.is_empty() || history.start_of(pull.head.as_chunks().0) != Some(0) {
+            return None;
+        }
+        for entry in entries.iter().rev() {
+            history.entries.push_front(*entry);
+        }
+        history.forgotten = history.forgotten.min(page.forgotten);
+        self.entries += entries.len();
+        while self.entries > ENTRIES_MAX {
+            self.forget_oldest();
+        }
+        let history = self.by_key.get(&pull.key_hash)?;
+        let has_room = history.entries.front() == entries.first();
+        (has_room && history.forgotten.time() >= oldest).then(|| history.pull(pull.key_hash))
     }
 
     fn forget_oldest(&mut self) {
@@ -80,6 +147,7 @@ impl DedupHistories {
         for entry in history.entries.drain(..HOT_ENTRIES) {
             history.forgotten = history.forgotten.max(stamp(&entry));
         }
+        history.backfill_attempts_left = 0;
         self.entries -= HOT_ENTRIES;
         let len = history.entries.len();
         if len < HOT_ENTRIES {
@@ -92,6 +160,20 @@ impl DedupHistories {
 }
 
 impl History {
+    fn new(key: &StoredKey, forgotten: Stamp) -> Self {
+        Self {
+            slice: key.slice(),
+            bucket: key.bucket(),
+            forgotten,
+            entries: VecDeque::new(),
+            backfill_attempts_left: BACKFILL_ATTEMPTS,
+        }
+    }
+
+    fn pull(&self, key_hash: [u64; 2]) -> DedupHistoryPull {
+        DedupHistoryPull { slice: self.slice, key_hash, head: encode(self.entries.iter().take(HOT_ENTRIES)) }
+    }
+
     /// The position of a record's first entry, if that record has evicted exactly the entries before it.
     fn start_of(&self, record: &[Entry]) -> Option<usize> {
         let first = record.first()?;
@@ -103,13 +185,23 @@ impl History {
     }
 }
 
+fn hash_of(key: &StoredKey) -> [u64; 2] {
+    let hash = xxh3_128(key.as_bytes());
+    [(hash >> 64) as u64, hash as u64]
+}
+
+fn encode<'a>(entries: impl Iterator<Item = &'a Entry>) -> Bytes {
+    Vec::from_iter(entries.copied()).into_flattened().into()
+}
+
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
 
     use super::*;
+    use crate::key::{KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::register::{Change, Verdict};
-    use crate::time::WallTime;
     use crate::version::RequestId;
 
     #[derive(Debug, PartialEq)]
@@ -117,6 +209,10 @@ mod tests {
         IsAnswered,
         Runs,
         IsRefused,
+    }
+
+    fn key() -> StoredKey {
+        StoredKey::new(SliceId { partition: PartitionId(0), keyspace: Keyspace(3) }, KeyHash(0), BucketId(1), b"key")
     }
 
     fn repeat(id: u64) -> Operation {
@@ -138,13 +234,13 @@ mod tests {
                 record.add(&repeat(*id), Verdict::Ok, *id, None);
             }
             record.evict_of_item(before, WallTime(100_000), 60_000);
-            owner.follow(b"key", record);
+            owner.follow(&key(), record);
         }
     }
 
     fn retry(id: u64, record: &DedupEntries, owner: &mut DedupHistories) -> Retry {
         let mut record = record.clone();
-        owner.recall(b"key", &mut record, &[repeat(id)]);
+        owner.recall(&key(), &mut record, &[repeat(id)]);
         match record.find(&repeat(id)) {
             Some(_) => Retry::IsAnswered,
             None if record.may_have_evicted(&repeat(id)) => Retry::IsRefused,
@@ -163,6 +259,30 @@ mod tests {
             write(&mut record, 2000..3000, &mut owner);
             assert_eq!(retry(1001, &record, &mut owner), old);
             assert_eq!(retry(5000, &record, &mut owner), unknown);
+        }
+    }
+
+    #[test]
+    fn a_restarted_owner_backfills_as_much_as_its_peer_knows() {
+        let pages = 3 * PAGE_ENTRIES as u64;
+        for (missed, unknown) in [(1, Retry::Runs), (1000, Retry::IsRefused)] {
+            let mut record = DedupEntries::default();
+            let mut peer = DedupHistories::default();
+            write(&mut record, 1..missed, &mut DedupHistories::default());
+            write(&mut record, 1000..pages, &mut peer);
+            let mut owner = DedupHistories::default();
+
+            assert_eq!(retry(1001, &record, &mut owner), Retry::IsRefused);
+            let mut pull = owner.take_due_backfills(WallTime(1)).pop().map(|(_, pull)| pull);
+            while let Some(request) = pull {
+                assert_eq!(retry(pages, &record, &mut owner), Retry::IsRefused);
+                let page = peer.page(&request).unwrap();
+                pull = owner.backfill(&request, &page, WallTime(1));
+                assert_eq!(owner.backfill(&request, &page, WallTime(1)), None, "a stale page");
+            }
+            assert_eq!(owner.entries, peer.entries);
+            assert_eq!(retry(1001, &record, &mut owner), Retry::IsAnswered);
+            assert_eq!(retry(pages, &record, &mut owner), unknown);
         }
     }
 

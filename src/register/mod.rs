@@ -32,7 +32,7 @@ pub use ballot::{Ballot, Round, Stage};
 pub use batch::{Proposal, Proposed};
 pub(crate) use batch::{Register, apply, version_of};
 pub use catch_up::CatchUp;
-pub(crate) use dedup_history::DedupHistories;
+pub use dedup_history::DedupHistories;
 pub use fence::{Fence, FencePurpose, Fenced};
 pub use item::{EntryChanges, ItemApplied, ItemChange, ItemEffect, ItemReply, ItemRules, ItemUse, TableRules};
 pub use lease_clock::LeaseClock;

@@ -53,6 +53,10 @@ impl<A: Clone> Replica<A> {
         &self.pipeline.promises
     }
 
+    pub fn dedup_histories(&mut self) -> &mut DedupHistories {
+        &mut self.dedup_histories
+    }
+
     /// Sets the promises that were loaded from the store.
     pub fn open_promises(&mut self, promises: Promises) {
         self.pipeline.promises = promises;
@@ -247,7 +251,7 @@ impl<A: Clone> Replica<A> {
             && let Ok(decoded) = Record::decode_unchecked(&record)
             && let Some(register) = Register::of(&decoded)
         {
-            register.note_entries(command.key.as_bytes(), &mut self.dedup_histories);
+            register.note_entries(&command.key, &mut self.dedup_histories);
         }
         let record = Record::with_vote(record, self.promises().may_vote(slice));
         let change = Change { replaced: found.replaced(), expiry: found.expiry(), record };
@@ -289,7 +293,7 @@ impl<A: Clone> Replica<A> {
         self.refuse_unless(record.stamp().0 <= before.0, slice)?;
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
         if proposal.table.is_some() {
-            state.recall_entries(command.key.as_bytes(), &mut self.dedup_histories, proposal);
+            state.recall_entries(&command.key, &mut self.dedup_histories, proposal);
         }
         let outcomes = register::apply(&mut state, proposal, before);
         if state.starts_lease && proposal.pulled.is_none() {

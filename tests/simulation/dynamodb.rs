@@ -1,13 +1,19 @@
 //! DynamoDB tables in cases that the random mix meets too seldom.
 
 use crate::cases::dynamodb::{
-    disabled_time_to_live, lagging_index, late_removals, paused_indexer, retries, writes_without_entries,
+    disabled_time_to_live, lagging_index, late_removals, paused_indexer, retries, rolling_restart,
+    writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
 #[test]
 fn a_retry_on_a_hot_item_runs_exactly_once_after_a_failover_and_never_twice() {
     assert_clean(retries);
+}
+
+#[test]
+fn a_retry_on_a_hot_item_gets_its_outcome_after_a_rolling_restart() {
+    assert_clean(rolling_restart);
 }
 
 #[test]

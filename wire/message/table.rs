@@ -102,6 +102,7 @@ macro_rules! with_messages {
                 97 LayoutPushDelta => bool: Node Cold Map Write Peer 2;
                 98 ReplicaQuery => ReplicaQueried: Node Cold Array Read Peer 2;
                 99 AttemptProbe => bool: Node Cold Map Read Peer 2;
+                100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer 2;
             }
         }
     };

@@ -54,7 +54,7 @@ async fn compare_all(sdk: &mut Sdk<'_>, client: &Client) -> ClientResult {
             return Err(format!("{} is backfilling: {schema:?}", bucket.name).into());
         }
         let is_read = match &*bucket.name {
-            LISTS => lists::read(sdk, &lists::KEYS).await.is_some(),
+            LISTS => lists::read(sdk, &[&lists::KEYS[..], &[lists::HOT_KEY]].concat()).await.is_some(),
             GOODS => items::get(sdk, GOODS, &tables::keys()).await,
             _ => true,
         };

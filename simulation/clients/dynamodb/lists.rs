@@ -1,5 +1,8 @@
 //! Appends to lists, for `checker/serializable.rs`. An append that is applied twice shows in every later read.
 
+use std::cell::Cell;
+
+use futures::future::{join, join_all};
 use serde_json::{Value, json};
 
 use super::items::elements;
@@ -7,8 +10,11 @@ use super::sdk::Sdk;
 use super::tables::{self, LISTS};
 use crate::clients::cluster::Cluster;
 use crate::history::{ListTransaction, Span};
+use crate::time::secs;
 
 pub(super) const KEYS: [&str; 3] = ["item-a", "item-b", "item-c"];
+
+pub(super) const HOT_KEY: &str = "item-hot";
 
 type Reads = Vec<(String, Vec<u64>)>;
 
@@ -27,6 +33,30 @@ pub(super) async fn step(sdk: &mut Sdk<'_>) {
                 append(sdk, &keys[..appends], reads).await;
             }
         }
+    }
+}
+
+/// Appends with a retry that follows more writes of the item than its record has dedup entries.
+pub(super) async fn step_on_hot_item(cluster: &Cluster) {
+    tables::note_records(cluster, LISTS, &address(HOT_KEY)["Key"]);
+    let mut increment = address(HOT_KEY);
+    increment["UpdateExpression"] = json!("ADD hits :one");
+    increment["ExpressionAttributeValues"] = json!({":one": {"N": "1"}});
+    let writes = Cell::new(0);
+    let writers = (0..24).map(async |_| {
+        let mut sdk = Sdk::new(cluster);
+        // No retries, after which the record would keep more entries.
+        for _ in 0..16 {
+            let mut call = sdk.prepare("UpdateItem", &increment);
+            if sdk.attempt_anywhere(&mut call).await.is_ok() {
+                writes.set(writes.get() + 1);
+            }
+        }
+    });
+    let mut sdk = Sdk::with_late_retries(cluster, secs(3));
+    let _ = join(append(&mut sdk, &[HOT_KEY], Vec::new()), tokio::time::timeout(secs(3), join_all(writers))).await;
+    if writes.get() > 300 {
+        cluster.happened("a retry on a hot DynamoDB item");
     }
 }
 

@@ -11,6 +11,7 @@ mod tables;
 use super::cluster::Cluster;
 use super::typed_worker::Workload;
 use super::work::RetryPolicy;
+use crate::dice::Dice;
 use crate::time::millis;
 
 pub(super) use audit::audit_tables;
@@ -23,10 +24,13 @@ const REST_MS_MAX_LEAST: u64 = 150;
 
 pub(super) async fn work(cluster: Cluster, load: &Workload, retry_policy: RetryPolicy) {
     let mut sdk = Sdk::unreliable(&cluster, retry_policy);
+    let has_hot_item = retry_policy == RetryPolicy::Patient && Dice::new(cluster.seed, lists::HOT_KEY).one_in(4);
     while cluster.now() < load.until {
         let table = if sdk.dice.one_in(3) { tables::LISTS } else { tables::any_indexed(&mut sdk) };
         if !tables::provide(&mut sdk, table).await {
             cluster.sleep(millis(200)).await;
+        } else if table == tables::LISTS && has_hot_item && sdk.dice.one_in(3) {
+            lists::step_on_hot_item(&cluster).await;
         } else if table == tables::LISTS {
             lists::step(&mut sdk).await;
         } else if sdk.dice.one_in(4) {

@@ -30,6 +30,8 @@ pub struct Sdk<'a> {
     attempts_max: u32,
     attempt_timeout: Duration,
     loses_replies: bool,
+    /// If set, the first attempt of each call gets no reply, and its retry comes this much later.
+    first_retry_after: Option<Duration>,
 }
 
 /// A request with its invocation id, and the number of its attempts so far.
@@ -84,7 +86,7 @@ impl<'a> Sdk<'a> {
     /// A client that waits for each reply for longer than a node holds a request.
     pub fn new(cluster: &'a Cluster) -> Self {
         let dice = Dice::new(cluster.seed, &format!("SDK {}", cluster.history.borrow_mut().next_client()));
-        Self { cluster, dice, attempts_max: 6, attempt_timeout: secs(8), loses_replies: false }
+        Self { cluster, dice, attempts_max: 6, attempt_timeout: secs(8), loses_replies: false, first_retry_after: None }
     }
 
     /// A client that loses some replies, and whose retries may overtake their first attempts.
@@ -97,6 +99,10 @@ impl<'a> Sdk<'a> {
             sdk.attempts_max = 3;
         }
         sdk
+    }
+
+    pub(super) fn with_late_retries(cluster: &'a Cluster, after: Duration) -> Self {
+        Self { first_retry_after: Some(after), attempt_timeout: secs(2), ..Self::new(cluster) }
     }
 
     /// A call with a new invocation id, for [`Self::attempt`].
@@ -162,14 +168,19 @@ impl<'a> Sdk<'a> {
         (Span { asked, ended: self.cluster.now(), outcome }, reply)
     }
 
-    async fn attempt_anywhere(&mut self, call: &mut Call) -> Result<Value, Failure> {
+    pub(super) async fn attempt_anywhere(&mut self, call: &mut Call) -> Result<Value, Failure> {
         let node = *self.dice.pick(&self.cluster.serving());
-        if !self.loses_replies || !self.dice.one_in(6) {
+        let delay = if call.attempts == 0 { self.first_retry_after } else { None };
+        let loses_reply = delay.is_some() || self.loses_replies && self.dice.one_in(6);
+        if !loses_reply {
             return self.attempt(node, call).await;
         }
         // The connection ends before, during or after the node's work.
         let timeout = millis(self.dice.below(120));
         let _ = self.exchange(node, call, timeout).await;
+        if let Some(delay) = delay {
+            self.cluster.sleep(delay).await;
+        }
         Err(Failure::NoReply)
     }
 

@@ -5,8 +5,8 @@ use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
-    AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, PromisesRaise,
-    PromisesRaised, RecoveredPromises,
+    AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, DedupHistoryPage,
+    DedupHistoryPull, PromisesRaise, PromisesRaised, RecoveredPromises,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -14,6 +14,7 @@ use cartwheel::register::{Ballot, Round, Stage, Standing};
 use cartwheel::replica::ReplicaError;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
+use cartwheel::version::Stamp;
 
 use super::data::{delete, put};
 use super::{Example, reply, request};
@@ -43,6 +44,11 @@ pub fn examples() -> Vec<Example> {
         reply::<AcceptorBatch>(
             "every reply",
             AcceptorReplies { items: replies().map(|reply| (operation, reply)).into() },
+        ),
+        request("of one item", DedupHistoryPull { slice: rounds[0].0, key_hash: [1, 2], head: vec![7; 33].into() }),
+        reply::<DedupHistoryPull>(
+            "one entry",
+            Some(DedupHistoryPage { entries: vec![6; 33].into(), forgotten: Stamp(5) }),
         ),
         request("one slice", PromisesRaise { stage: Stage(3), rounds: rounds.clone() }),
         reply::<PromisesRaise>(

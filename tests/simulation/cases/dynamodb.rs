@@ -28,10 +28,7 @@ pub fn retries(seed: u64) -> Simulation {
 
             let mut applied = sdk.prepare("UpdateItem", &increment("hot"));
             sdk.attempt(first, &mut applied).await?;
-            for _ in 0..30 {
-                try_join_all((0..10).map(async |_| Sdk::new(&cluster).call("UpdateItem", &increment("hot")).await))
-                    .await?;
-            }
+            increment_300_times(&cluster).await?;
             cluster.until(secs(11)).await;
             let mut unsent = sdk.prepare("UpdateItem", &increment("hot"));
             sdk.attempt(killed, &mut unsent).await.err().ok_or("a killed node has replied")?;
@@ -51,6 +48,36 @@ pub fn retries(seed: u64) -> Simulation {
         .at(secs(10), Fault::Kill(vec![killed]))
         .at(secs(16), Fault::Kill(vec![first, second]))
         .at(secs(17), Fault::Restart(vec![1, 2, 3]))
+}
+
+/// Each owner of a hot item restarts between a call and its retry. No write follows the last restart.
+pub fn rolling_restart(seed: u64) -> Simulation {
+    let mut simulation = simulation(seed, "a retry after a rolling restart").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let mut applied = sdk.prepare("UpdateItem", &increment("hot"));
+        sdk.attempt(1, &mut applied).await?;
+        increment_300_times(&cluster).await?;
+        for at in [13, 18] {
+            cluster.until(secs(at)).await;
+            sdk.call("UpdateItem", &increment("hot")).await?;
+        }
+        cluster.until(secs(24)).await;
+        sdk.attempt(1, &mut applied).await?;
+        expect("the hot item", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "303"}))
+    });
+    for turn in 0..3 {
+        let node = vec![1 + (seed + turn) % 3];
+        let at = secs(10 + 5 * turn);
+        simulation = simulation.at(at, Fault::Kill(node.clone())).at(at + secs(1), Fault::Restart(node));
+    }
+    simulation
+}
+
+async fn increment_300_times(cluster: &Cluster) -> ClientResult {
+    for _ in 0..30 {
+        try_join_all((0..10).map(async |_| Sdk::new(cluster).call("UpdateItem", &increment("hot")).await)).await?;
+    }
+    Ok(())
 }
 
 /// The native protocol moves an item and deletes it, and so leaves its entries to the indexer.

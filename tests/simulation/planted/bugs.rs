@@ -169,6 +169,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipOldOwnerQuorum, In(cases::layouts::decommission_of_slow_owners)),
     (PlantedBug::IgnoreTheInvocationId, Showing("NotSerializable", &[DynamoDb, NewestVersion])),
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),
+    (PlantedBug::IgnoreDedupHistoryGap, In(cases::dynamodb::retries)),
+    (PlantedBug::SkipDedupBackfill, In(cases::dynamodb::rolling_restart)),
     (PlantedBug::TrustAnIndexEntry, In(cases::dynamodb::writes_without_entries)),
     (PlantedBug::SkipIndexRepair, Only(&[DynamoDb, NewestVersion, Fault(KillOne)])),
     (PlantedBug::SkipIndexSweep, In(cases::dynamodb::writes_without_entries)),
