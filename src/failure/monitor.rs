@@ -115,9 +115,14 @@ impl Monitor {
         for accused in report.doubts.iter().chain(&report.avoids) {
             self.watch(*accused, Concern::Late, now);
         }
-        if let Some(peer) = self.peers.get_mut(&report.node) {
-            peer.set_report(report, now);
+        let Some(peer) = self.peers.get_mut(&report.node) else {
+            return;
+        };
+        // A probe may have hung in its connection since before the sickness. Only a reply has a known age.
+        if peer.reports_sickness(now) && report.sickness.is_none() {
+            return;
         }
+        peer.set_report(report, now);
     }
 
     /// Ends the probe of a peer. `report` is `None` if the probe has failed.

@@ -172,6 +172,10 @@ impl ProbedPeer {
         Some((report, now.since(*received) + self.baseline().unwrap_or_default() / 2))
     }
 
+    pub(super) fn reports_sickness(&self, now: Moment) -> bool {
+        self.report(now).is_some_and(|(report, _)| report.sickness.is_some())
+    }
+
     /// Whether this node's own probes find the link down or slow.
     pub(super) fn is_avoided(&self, now: Moment) -> bool {
         !self.is_linked || self.lateness == Lateness::Stalled || self.stalls.is_held_down(now)
@@ -186,7 +190,7 @@ impl ProbedPeer {
     pub(super) fn rank(&self, local: NodeId, now: Moment) -> Rank {
         if !self.is_linked || self.lateness == Lateness::Stalled {
             Rank::Silent
-        } else if self.report(now).is_some_and(|(report, _)| report.sickness.is_some()) {
+        } else if self.reports_sickness(now) {
             Rank::Sick
         } else if self.has_bad_link(local, now) {
             Rank::SlowLink

@@ -251,3 +251,14 @@ fn a_node_whose_forty_links_hang_finds_itself_sick_within_three_timeouts() {
     }
     assert_eq!(monitor.ranking(at(5150)).sickness, Some(Sickness::Network));
 }
+
+#[test]
+fn a_probe_from_before_a_sickness_does_not_end_it() {
+    let mut cluster = Cluster::new(1);
+    let delayed = cluster.monitors[A].report(cluster.now());
+    cluster.disk_ms[A] = 200;
+    cluster.run(50);
+    let now = cluster.now();
+    cluster.monitors[B].on_probe(delayed, now);
+    assert_eq!(cluster.ranking(B).rank(id(A)), Rank::Sick);
+}
