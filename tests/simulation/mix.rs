@@ -29,7 +29,6 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("BucketEdit::Schema", "as Operation::WriteItem"),
     ("Transact.items.action.Store.attributes.metadata", "an intent keeps it in one piece with the content type"),
     ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
-    ("StagedChange::RemoveWithData", "only a few runs in a thousand need it: operator_faults.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
     ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),
     ("UserEdit::Password", "as the password of a new user"),
@@ -37,6 +36,9 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("UserEdit::DropOldPassword", "as the password of a new user"),
     ("BucketChange.id", "only the admin API of HTTP sends it: tests/process/http_api.rs"),
 ];
+
+/// What only a few runs in a thousand send, so that the first seeds may or may not. `operator_faults.rs` always sends it.
+const SELDOM_SENT: &[&str] = &["StagedChange::RemoveWithData"];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
 const UNUSED_FIELDS: &[&str] = &[
@@ -98,7 +100,9 @@ fn a_hundred_seeds_draw_every_feature_and_none_draws_all() {
 }
 
 fn is_excused(name: &str) -> bool {
-    NOT_MIXED.iter().any(|(excused, _)| name == *excused) || UNUSED_FIELDS.iter().any(|field| name.ends_with(field))
+    NOT_MIXED.iter().any(|(excused, _)| name == *excused)
+        || SELDOM_SENT.contains(&name)
+        || UNUSED_FIELDS.iter().any(|field| name.ends_with(field))
 }
 
 /// The messages of clients, the fields of their writes, and the variants of their commands that were never sent.
