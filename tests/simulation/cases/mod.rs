@@ -1,6 +1,7 @@
 //! Cases that a campaign would meet too seldom, as runs of any seed.
 
 pub mod addresses;
+pub mod blocking_read_repair;
 pub mod bulk_transfers;
 pub mod conditional_puts;
 pub mod corruption;

@@ -234,7 +234,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::DropAliasesAtAMerge, In(cases::retries::live_value)),
     (PlantedBug::StampADeleteLikeAPut, In(cases::deletes::with_an_old_context)),
     (PlantedBug::ReuseOperationIds, In(cases::late_answers::simulation)),
-    (PlantedBug::ReplyBeforeReadRepair, With(&[])),
+    (PlantedBug::ReplyBeforeReadRepair, In(cases::blocking_read_repair::simulation)),
     (PlantedBug::SkipCorruptionRepair, With(BAD_DISKS)),
     (PlantedBug::AcknowledgeBeforeWrite, With(&[])),
     (PlantedBug::IgnoreQueuedWrites, With(&[])),

@@ -17,6 +17,11 @@ fn a_duplicate_node_with_a_cloned_data_directory_is_refused_and_exits() {
 }
 
 #[test]
+fn read_repair_reaches_w_owners_before_the_reply() {
+    cases::blocking_read_repair::simulation(1).run().assert_clean();
+}
+
+#[test]
 fn read_repair_updates_an_owner_that_replies_after_the_quorum() {
     cases::late_read_repair::simulation(1).run().assert_clean();
 }
