@@ -188,6 +188,8 @@ fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> 
     } else if cause.contains("truncation") {
         let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == copy.bucket);
         history.commands.iter().any(empties)
+    } else if cause.contains("a forced commit") {
+        history.forced_commit.is_some_and(|at| share.asked <= at + TAIL_LAG)
     } else if cause.contains("from the future") {
         // A majority of three owners takes two nodes.
         history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2

@@ -66,6 +66,8 @@ async fn become_healthy(cluster: &Cluster, load: &Workload, newcomer: Option<Nod
 struct Survey {
     health: Health,
     cluster: ClusterDescription,
+    /// The members of the layout, which vote on the next one.
+    voters: usize,
     /// Whether all nodes follow one layout, and every destroyed node is removed.
     is_agreed: bool,
 }
@@ -78,7 +80,7 @@ async fn survey(clients: &[Client]) -> Result<Survey, Error> {
         if is_up { member.view == cluster.view } else { member.state == MemberState::Removed }
     });
     let seen = Observations { cluster: &cluster, ring: &ring, buckets: &buckets, statuses: &statuses };
-    Ok(Survey { health: Health::of(&seen), cluster, is_agreed })
+    Ok(Survey { health: Health::of(&seen), cluster, voters: ring.members.len(), is_agreed })
 }
 
 impl Survey {
@@ -131,6 +133,11 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         if is_half_cancelled || has(|cause| matches!(cause, Cause::ChangeWaits { is_removed: true, .. })) {
             cluster.command("command: cancel", "", client.cancel_layout().await);
         }
+    } else if has_removed_owner && seen.voters == 2 {
+        // The survivor is no majority. The checkers excuse no loss, since each write has needed both members.
+        cluster.history.borrow_mut().forced_commit = Some(cluster.now());
+        let committed = client.commit_layout_without(Vec::from_iter(lost)).await;
+        cluster.command("command: commit", "without the lost member", committed);
     } else if has_removed_owner {
         commit().await;
     } else if let Some(node) = newcomer.filter(|node| !seen.has_joined(*node)) {

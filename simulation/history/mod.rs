@@ -88,6 +88,8 @@ pub struct History {
     pub(crate) staged_ns: BTreeMap<Keyspace, BTreeSet<u8>>,
     /// Whether an operator has asked for a cancellation, which may have got only some votes.
     pub(crate) may_have_cancelled: bool,
+    /// When an operator last asked for `cluster commit --without`, which ends all feeds.
+    pub(crate) forced_commit: Option<Duration>,
     /// The messages that clients have sent, and the fields of their writes: false for a field that was always empty.
     pub sent: BTreeMap<String, bool>,
     /// The number of leading bits of a key's hash that name its partition.

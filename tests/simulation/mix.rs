@@ -28,7 +28,6 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("Operation::WriteItem", "nodes send it for the clients of their DynamoDB port"),
     ("BucketEdit::Schema", "as Operation::WriteItem"),
     ("Transact.items.action.Store.attributes.metadata", "an intent keeps it in one piece with the content type"),
-    ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
     ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),
     ("UserEdit::Password", "as the password of a new user"),
@@ -37,8 +36,8 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("BucketChange.id", "only the admin API of HTTP sends it: tests/process/http_api.rs"),
 ];
 
-/// What only a few runs in a thousand send, so that the first seeds may or may not. `operator_faults.rs` always sends it.
-const SELDOM_SENT: &[&str] = &["StagedChange::RemoveWithData"];
+/// What only a few runs in a thousand send, so that the first seeds may or may not. Directed cases send both.
+const SELDOM_SENT: &[&str] = &["StagedChange::RemoveWithData", "LayoutCommit.without"];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
 const UNUSED_FIELDS: &[&str] = &[
