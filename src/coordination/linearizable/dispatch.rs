@@ -14,7 +14,7 @@ use crate::coordination::plan::options;
 use crate::coordination::request::ClientRequest;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::remote_owners;
+use crate::failure::{Concern, remote_owners};
 use crate::message::client::{ClientReply, ErrorKind, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::{NodeId, OperationId};
@@ -223,7 +223,13 @@ impl<C> Proposer<'_, C> {
         let voters = self.voters(&request.target);
         match self.machine.route(&request, &voters, self.now) {
             Ok(Route::Propose) => self.enqueue(request, voters),
-            Ok(Route::Forward(node)) => self.forward(request, node, None),
+            Ok(Route::Forward(node)) => {
+                // The sender ranks the owners differently, and may have heard of a sickness before this node.
+                if request.forwarded_by.is_some() && !request.is_relayed {
+                    self.machine.peers.detector.watch(node, Concern::Late);
+                }
+                self.forward(request, node, None);
+            }
             Ok(Route::Relay(node)) => self.forward(request, node, Some(true)),
             Ok(Route::Wait) => self.wait(request),
             Err(error) => self.reply(&mut request, Err(error)),
