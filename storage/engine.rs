@@ -208,9 +208,8 @@ impl Engine {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
-        let (mut options, is_reversed) = (tuning::range(until), matches!(direction, Direction::Reverse));
-        options.set_iterate_lower_bound(from);
-        let mut entries = self.db.raw_iterator_cf_opt(handle, options);
+        let is_reversed = matches!(direction, Direction::Reverse);
+        let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::bounded_range(family, from, until));
         if is_reversed {
             entries.seek_to_last()
         } else {

@@ -1,9 +1,9 @@
 //! The options of RocksDB, for point reads and writes of small records on a few cores.
 
-use cartwheel::store::Family;
+use cartwheel::store::{Family, StoredKey};
 use rocksdb::{
     BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions, DBCompressionType,
-    DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, WriteOptions,
+    DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, SliceTransform, WriteOptions,
 };
 
 use crate::compaction::throttle::CompactionThrottle;
@@ -158,6 +158,7 @@ pub(crate) fn families(
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
                 divide_memtable(&mut options, memtable_bytes);
+                filter_partition_keys(&mut options);
                 options.set_target_file_size_base(BASE_TABLE_BYTES);
                 options.set_target_file_size_multiplier(2);
                 options.set_max_compaction_bytes(COMPACTION_BYTES_MAX);
@@ -198,6 +199,7 @@ pub(crate) fn table_file(compression: DBCompressionType) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(compression);
+    filter_partition_keys(&mut options);
     options
 }
 
@@ -226,6 +228,16 @@ fn divide_memtable(options: &mut Options, bytes: usize) {
     options.set_write_buffer_size(bytes / pieces);
     options.set_min_write_buffer_number_to_merge(pieces as i32);
     options.set_max_write_buffer_number(MEMTABLES_MAX * pieces as i32);
+}
+
+/// Adds each partition key to the Bloom filters, so that a query seeks only in the memtables and tables that have it.
+/// Other buckets add nothing. A table records the name, and its filter serves queries only under that name.
+fn filter_partition_keys(options: &mut Options) {
+    options.set_prefix_extractor(SliceTransform::create(
+        "cartwheel.PartitionKey",
+        |key| StoredKey::partition_prefix_of(key).unwrap_or(key),
+        Some(|key| StoredKey::partition_prefix_of(key).is_some()),
+    ));
 }
 
 /// Tunes a family that is read by ranges. Bloom filters and the hash tables of blocks serve only point lookups, and
@@ -281,9 +293,25 @@ pub(crate) fn uncached() -> ReadOptions {
 }
 
 /// Options for a one-time range scan, which must not evict hot blocks from the cache.
-pub(crate) fn range(until: &[u8]) -> ReadOptions {
+fn range(until: &[u8]) -> ReadOptions {
     let mut options = uncached();
     options.set_iterate_upper_bound(until);
+    // By default, a seek to a key of a partitioned bucket skips the tables that lack its partition key.
+    options.set_total_order_seek(true);
+    options
+}
+
+/// Like [`range`], with a lower bound. A range of the records of one partition key uses the Bloom filters.
+pub(crate) fn bounded_range(family: Family, from: &[u8], until: &[u8]) -> ReadOptions {
+    let mut options = range(until);
+    options.set_iterate_lower_bound(from);
+    if family == Family::Objects
+        && let Some(prefix) = StoredKey::partition_prefix_of(from)
+        && until.starts_with(prefix)
+    {
+        options.set_total_order_seek(false);
+        options.set_prefix_same_as_start(true);
+    }
     options
 }
 

@@ -66,6 +66,11 @@ impl StoredKey {
         Some(BucketId(u32::from_be_bytes(*key.get(..PREFIX_LEN)?.last_chunk()?)))
     }
 
+    /// The bytes with which the stored keys of one partition key begin; `None` unless the key's bucket is partitioned.
+    pub fn partition_prefix_of(key: &[u8]) -> Option<&[u8]> {
+        if Self::bucket_of(key)?.is_partitioned() { key.get(..PREFIX_LEN) } else { None }
+    }
+
     pub fn key(&self) -> Bytes {
         self.0.slice(PREFIX_LEN..)
     }

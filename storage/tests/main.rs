@@ -18,6 +18,7 @@ mod log_gaps;
 mod lost_logs;
 mod open_files;
 mod opening;
+mod partition_keys;
 mod removals;
 mod rocks;
 mod strace;
