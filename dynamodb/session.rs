@@ -22,7 +22,7 @@ const HOLD_TIME: Duration = Duration::from_secs(5);
 /// The same after an overload, from which the client has to back off.
 const OVERLOAD_HOLD_TIME: Duration = Duration::from_millis(500);
 
-/// The same for an SDK's retry whose proposer may be backfilling the item's dedup history.
+/// The same for an SDK's retry whose proposer may be backfilling the item's dedup history, or the retry's outcome.
 const BACKFILL_HOLD_TIME: Duration = Duration::from_secs(1);
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
@@ -186,7 +186,7 @@ impl<'a> Session<'a> {
             if open.is_empty() {
                 break;
             }
-            // A backfill is slow, and each attempt of a retry whose outcome is no longer kept writes its item.
+            // A backfill is slow, and each attempt of a retry writes its item.
             if open.iter().all(|index| matches!(replies[*index], Err(RequestError::RetryTooLate))) {
                 sleep(BACKOFF_MAX).await;
             } else {

@@ -466,6 +466,10 @@ planted_bugs! {
     IgnoreDedupHistoryGap,
     /// An owner does not backfill a dedup history from its peers.
     SkipDedupBackfill,
+    /// An Accept lacks the outcomes that its batch has evicted from the record of an item.
+    SendNoEvictedOutcomes,
+    /// A proposer does not pull an outcome that it has not cached.
+    SkipOutcomePull,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.

@@ -1,6 +1,7 @@
-//! Backfills the dedup histories of hot items from the other owners (CONSENSUS.md, "Retries").
+//! Backfills the dedup histories of hot items, and the outcomes that retries have missed, from the other owners
+//! (CONSENSUS.md, "Retries").
 //!
-//! Clients' retries wait for a backfill, which copies at most 8 MiB a shard, so no pause or throttle applies.
+//! Clients' retries wait for a backfill, which copies little, so no pause or throttle applies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,10 +9,12 @@ use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::register::{DedupHistoryPage, DedupHistoryPull};
+use cartwheel::message::register::{DedupHistoryPage, DedupHistoryPull, EvictedOutcome, OutcomePull};
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
+use futures::future::{join, try_join_all};
+use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
@@ -21,17 +24,32 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_millis(250);
 
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Shorter than the second for which the DynamoDB port holds a retry.
+const OUTCOME_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Well within the credits of background requests.
+const OUTCOMES_AT_ONCE: usize = 16;
+
 /// Never returns. Sleeps while the cluster has no table.
 pub async fn backfill_dedup_histories(node: Arc<NodeContext>) {
+    let mut had_tables = false;
     loop {
         let changed = node.shards.ring.changed();
         let has_tables = node.ring().buckets().any(|bucket| bucket.table.is_some());
         if !has_tables || failpoints::is_planted(PlantedBug::SkipDedupBackfill) {
+            if had_tables {
+                // A replica that has restarted has no outcomes to free.
+                let _ = expire_outcomes(&node, WallTime(u64::MAX)).await;
+            }
+            had_tables = false;
             changed.await;
             continue;
         }
-        if let Err(error) = attempt(&node).await {
-            tracing::debug!(%error, "no dedup history was backfilled");
+        had_tables = true;
+        let oldest = WallTime(node.cluster_clock.now().0.saturating_sub(node.config.max_write_age_ms.into()));
+        let (outcomes, histories) = join(backfill_outcomes(&node, oldest), backfill_histories(&node, oldest)).await;
+        if let Err(error) = outcomes.and(histories) {
+            tracing::debug!(%error, "a backfill for the retries of items has failed");
         }
         tokio::time::sleep(ATTEMPT_INTERVAL).await;
     }
@@ -41,8 +59,49 @@ pub(super) async fn page(node: &NodeContext, pull: DedupHistoryPull) -> Result<O
     node.shards.at_replica(pull.slice, move |at| at.machine.dedup_histories().page(&pull)).await
 }
 
-async fn attempt(node: &NodeContext) -> Result<(), RequestError> {
-    let oldest = WallTime(node.cluster_clock.now().0.saturating_sub(node.config.max_write_age_ms.into()));
+pub(super) async fn outcome(node: &NodeContext, pull: OutcomePull) -> Result<Option<EvictedOutcome>, RequestError> {
+    node.shards.at_replica(pull.slice, move |at| at.machine.outcome_cache().get(pull.id)).await
+}
+
+/// Evicts the outcomes of the writes before `oldest`, and returns the pulls for the outcomes that retries have missed.
+async fn expire_outcomes(node: &NodeContext, oldest: WallTime) -> Result<Vec<OutcomePull>, RequestError> {
+    let take = move |at: AtReplica<'_>, _: Vec<SliceId>| {
+        at.machine.outcome_cache().expire(oldest);
+        at.machine.outcome_cache().take_misses()
+    };
+    Ok(node.shards.at_replicas(Vec::<SliceId>::new(), |slice| *slice, take).await?.concat())
+}
+
+async fn backfill_outcomes(node: &NodeContext, oldest: WallTime) -> Result<(), RequestError> {
+    let pulls = expire_outcomes(node, oldest).await?;
+    if failpoints::is_planted(PlantedBug::SkipOutcomePull) {
+        return Ok(());
+    }
+    for some in pulls.chunks(OUTCOMES_AT_ONCE) {
+        try_join_all(some.iter().map(|pull| backfill_outcome(node, pull))).await?;
+    }
+    Ok(())
+}
+
+/// Asks all other owners at once, since one of them may hang.
+async fn backfill_outcome(node: &NodeContext, pull: &OutcomePull) -> Result<(), RequestError> {
+    let mut replies = FuturesUnordered::new();
+    for peer in node.ring().other_owners(pull.slice, node.node) {
+        replies.push(node.peers.call_within(peer, pull.clone(), OUTCOME_TIMEOUT));
+    }
+    while let Some(reply) = replies.next().await {
+        match reply {
+            Ok(None) => {}
+            Ok(Some(evicted)) => {
+                return node.shards.at_replica(pull.slice, move |at| at.machine.outcome_cache().insert(&evicted)).await;
+            }
+            Err(error) => tracing::debug!(%error, "the pull of an outcome has failed"),
+        }
+    }
+    Ok(())
+}
+
+async fn backfill_histories(node: &NodeContext, oldest: WallTime) -> Result<(), RequestError> {
     let take = move |at: AtReplica<'_>, _: Vec<SliceId>| at.machine.dedup_histories().take_due_backfills(oldest);
     let pulls = node.shards.at_replicas(Vec::<SliceId>::new(), |slice| *slice, take).await?.concat();
     let ring = node.ring();

@@ -38,7 +38,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel::message::client::BucketSizes;
-use cartwheel::message::register::{DedupHistoryPull, PromisesRaise};
+use cartwheel::message::register::{DedupHistoryPull, OutcomePull, PromisesRaise};
 use cartwheel::message::tree::{RecordsPull, SizesQuery, SizesShared, SliceClocksQuery, TreeChildren, TreeRoots};
 
 use crate::bridge::Router;
@@ -71,6 +71,7 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
     node.route(router, async |node, pull: DedupHistoryPull| dedup_backfill::page(&node, pull).await);
+    node.route(router, async |node, pull: OutcomePull| dedup_backfill::outcome(&node, pull).await);
     node.route(router, async |node, BucketSizes {}| Ok(node.current_sizes().await));
     node.route(router, async |node, query: SizesQuery| node.local_sizes(query).await);
     node.route(router, async |node, SizesShared {}| {

@@ -408,6 +408,8 @@ pub struct Vitals {
     /// The node has every write that the other owners had this long ago; the uptime until anti-entropy proves that.
     pub proof_age: Duration,
     pub record_cache_bytes: u64,
+    /// The dedup histories and the outcome caches of all shards.
+    pub dedup_bytes: u64,
     pub client_bytes: u64,
     pub auth: AuthStats,
     pub refused_commands: BTreeMap<String, u64>,
@@ -438,6 +440,7 @@ impl Vitals {
             store: sources.store.upgrade().map(|store| store.stats()).unwrap_or_default(),
             proof_age: shards.clock.now().since(sources.proven.read().unwrap_or(sources.started)),
             record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
+            dedup_bytes: shards.stats.iter().map(|stats| stats.lock().dedup_bytes as u64).sum(),
             client_bytes: services.auth.memory.total(),
             auth: *services.auth.stats.lock(),
             refused_commands,

@@ -257,7 +257,7 @@ impl PeerSession {
         for AcceptorItem { operation, address, stage, request } in items {
             // The replica checks whether it is an acceptor in this stage.
             match age.clone().and(self.target(ring, &address, true)) {
-                Ok(_) if matches!(&request, AcceptorRequest::Accept(record, _) if Reference::parse(record).is_some()) =>
+                Ok(_) if matches!(&request, AcceptorRequest::Accept(record, ..) if Reference::parse(record).is_some()) =>
                 {
                     failed.push((operation, ReplicaError::Unreachable));
                 }

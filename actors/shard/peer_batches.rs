@@ -122,7 +122,7 @@ impl PeerBatch {
         let puts = std::mem::take(&mut self.puts);
         let gets = std::mem::take(&mut self.gets);
         let forwards = std::mem::take(&mut self.forwards);
-        let acceptor_len = |item: &AcceptorItem| item.request.record_len() + item.address.key.len();
+        let acceptor_len = |item: &AcceptorItem| item.request.payload_len() + item.address.key.len();
         send_packed(link, std::mem::take(&mut self.acceptor), acceptor_len, |items| AcceptorBatch {
             view,
             sent,

@@ -26,6 +26,7 @@ pub struct ShardStats {
     pub unwritten: usize,
     /// The memory of the record cache.
     pub cached_bytes: usize,
+    pub dedup_bytes: usize,
     /// The origin of the next dot.
     pub origin: Option<Origin>,
 }
@@ -46,6 +47,7 @@ impl ShardStats {
         self.replica = machine.counters();
         self.unwritten = machine.unwritten();
         self.cached_bytes = machine.cached_bytes();
+        self.dedup_bytes = machine.dedup_bytes();
         self.origin = Some(machine.origin());
     }
 }

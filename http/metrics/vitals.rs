@@ -71,6 +71,7 @@ impl NodePage<'_> {
             ("block_cache", store.block_cache_bytes),
             ("table_readers", store.table_reader_bytes),
             ("record_cache", vitals.record_cache_bytes),
+            ("dedup", vitals.dedup_bytes),
             ("clients", vitals.client_bytes),
         ];
         self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));

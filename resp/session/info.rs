@@ -101,7 +101,7 @@ impl Session<'_> {
         let vitals = self.shared.gateway.vitals();
         let store = vitals.store.memtable_bytes + vitals.store.block_cache_bytes + vitals.store.table_reader_bytes;
         let (scripts, script_bytes) = self.shared.scripts().size();
-        let used = store + vitals.record_cache_bytes + vitals.client_bytes + script_bytes as u64;
+        let used = store + vitals.record_cache_bytes + vitals.dedup_bytes + vitals.client_bytes + script_bytes as u64;
         format!(
             "used_memory:{used} used_memory_human:{:.2}M used_memory_scripts:{script_bytes} \
              number_of_cached_scripts:{scripts} mem_clients_normal:{} maxmemory:0 maxmemory_policy:noeviction ",

@@ -10,6 +10,7 @@ pub(super) const SELDOM: &[&str] = &[
     "an old snapshot that was restored",
     "a commit of replicas by zone",
     "a retry on a hot DynamoDB item",
+    "a retry that returned a large DynamoDB item",
     "a register that an old copy has written",
     "an old copy of a single node that was refused",
 ];

@@ -25,8 +25,8 @@ const MEMTABLES_PARTS: u64 = 8;
 /// The memory reserved for the program, its threads and its Merkle trees.
 const FIXED_BYTES: u64 = 96 * MIB;
 
-/// 1/5 of the budget is for memory that grows with data and load: SST filters and indexes, requests in flight, and
-/// freed memory that the allocator still holds.
+/// 1/5 of the budget is for memory that grows with data and load: SST filters and indexes, requests in flight, the
+/// outcome caches, and freed memory that the allocator still holds.
 const GROWING_PART: u64 = 5;
 
 /// Clients may hold as much as the growing part, within these bounds. The lower one has room for the longest request.

@@ -42,8 +42,12 @@ pub enum AcceptorRequest {
     Prepare(Round),
     /// Reads the key for the proposer of a round. The reply has the record if that is newer than the ballot.
     Pull(Round, Ballot),
-    /// Asks for a vote for this record.
-    Accept(Bytes, AcceptReason),
+    /// Asks for a vote for this record. Only an item of a table has outcomes, so they need cluster version 2.
+    Accept(
+        Bytes,
+        AcceptReason,
+        #[serde(default, skip_serializing_if = "Option::is_none")] Option<Box<EvictedOutcomes>>,
+    ),
     /// Reads the ballot of the key, whatever the promise.
     Read,
     /// Like `Read`, with the record.
@@ -58,6 +62,23 @@ pub enum AcceptReason {
     /// The batch has only gets and repeats, which complete earlier writes. An exhausted disk still takes the record.
     WriteBack,
 }
+
+/// The XXH3-128 hash of a dedup entry and the stored key of its item, high half first.
+pub type OutcomeId = [u64; 2];
+
+/// The outcome of an item's write that the item's record has no room for (CONSENSUS.md, "Retries").
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EvictedOutcome {
+    pub id: OutcomeId,
+    /// The stamp of the write.
+    pub stamp: Stamp,
+    pub outcome: Bytes,
+}
+
+/// The outcomes that one batch has evicted. An Accept boxes them, since its size is that of every command of a replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct EvictedOutcomes(pub Vec<EvictedOutcome>);
 
 /// The replies to the items of [`AcceptorBatch`]es.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,12 +109,18 @@ pub enum AcceptorReply {
 impl AcceptorRequest {
     /// The record of an Accept.
     pub fn record_mut(&mut self) -> Option<&mut Bytes> {
-        if let Self::Accept(record, _) = self { Some(record) } else { None }
+        if let Self::Accept(record, ..) = self { Some(record) } else { None }
     }
 
-    /// The bytes of the record in the request.
-    pub fn record_len(&self) -> usize {
-        if let Self::Accept(record, _) = self { record.len() } else { 0 }
+    /// The bytes of the record and the outcomes in the request.
+    pub fn payload_len(&self) -> usize {
+        match self {
+            Self::Accept(record, _, None) => record.len(),
+            Self::Accept(record, _, Some(outcomes)) => {
+                record.len() + outcomes.0.iter().map(|evicted| evicted.outcome.len()).sum::<usize>()
+            }
+            _ => 0,
+        }
     }
 }
 
@@ -151,4 +178,11 @@ pub struct DedupHistoryPage {
     pub entries: Bytes,
     /// The highest stamp of the entries before this page.
     pub forgotten: Stamp,
+}
+
+/// Asks an owner for an outcome that a retry needs and the sender has not cached (CONSENSUS.md, "Retries").
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomePull {
+    pub slice: SliceId,
+    pub id: OutcomeId,
 }

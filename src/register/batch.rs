@@ -10,10 +10,12 @@ use super::dedup_history::DedupHistories;
 use super::intent::{IntendedWrite, Intent};
 use super::item::TableRules;
 use super::operation::{Applied, Change, Operation, Outcome, TransactionChange, Verdict};
+use super::outcome_cache::OutcomeCache;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
 use crate::message::client::{ItemFailure, RequestError, Sibling};
 use crate::message::encode;
+use crate::message::register::EvictedOutcomes;
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
 use crate::store::StoredKey;
 use crate::time::WallTime;
@@ -53,8 +55,8 @@ pub enum Proposed {
     NeedsPull(Ballot),
     /// No operation has changed the record with this ballot.
     Unchanged(Ballot, Vec<Result<Outcome, RequestError>>),
-    /// The new record is queued, and the replica's own vote follows.
-    Written(Bytes, Vec<Result<Outcome, RequestError>>),
+    /// The new record is queued, and the replica's own vote follows. The evicted outcomes are for the Accept.
+    Written(Bytes, Vec<Result<Outcome, RequestError>>, Option<Box<EvictedOutcomes>>),
 }
 
 /// The state of one key.
@@ -131,6 +133,17 @@ impl Register {
     /// Looks up the retries of a proposal whose dedup entries may be evicted.
     pub(crate) fn recall_entries(&mut self, key: &StoredKey, histories: &mut DedupHistories, proposal: &Proposal) {
         histories.recall(key, &mut self.entries, &proposal.operations);
+    }
+
+    /// Looks up the retries of a proposal whose outcomes are evicted.
+    pub(crate) fn recall_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache, proposal: &Proposal) {
+        self.entries.recall_outcomes(&proposal.operations, |entry| cache.recall(key, entry));
+    }
+
+    /// Moves the outcomes that a batch has evicted into the cache, and returns those for the batch's Accept.
+    pub(crate) fn cache_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache) -> Option<Box<EvictedOutcomes>> {
+        let outcomes = cache.insert_batch(key, self.entries.take_evicted_outcomes());
+        if outcomes.is_empty() { None } else { Some(Box::new(EvictedOutcomes(outcomes))) }
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {
@@ -457,6 +470,7 @@ pub(crate) fn apply(
     before: Ballot,
 ) -> Vec<Result<Outcome, RequestError>> {
     let entries = register.entries.len();
+    register.entries.is_of_item = proposal.table.is_some();
     let latest = WallTime(proposal.time.0.saturating_add(proposal.attempt_age_ms));
     register.is_changed |= register.entries.forget_future(proposal.time, latest);
     let outcomes = proposal.operations.iter().zip(before.0 + 1..).map(|(operation, ballot)| {

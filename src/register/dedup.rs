@@ -38,6 +38,9 @@ const FAILOVER_MS: u64 = 3_000;
 /// The longest Redis replies that are kept, and only for the last entry. They may hold the old value.
 const REPLIES_LEN_MAX: usize = 4096;
 
+/// The verdict in an entry whose replies or outcome are kept apart from it.
+const REPLIES_TAG: u8 = 8;
+
 pub(super) const ENTRY_LEN: usize = 33;
 
 pub(super) type Entry = [u8; ENTRY_LEN];
@@ -62,6 +65,10 @@ pub(super) struct DedupEntries {
     replies: Vec<u8>,
     /// No part of the record.
     recalled: Option<Box<Recalled>>,
+    /// No part of the record: the outcomes of an item that the batch has evicted, or has recalled for a retry.
+    evicted_outcomes: Vec<(Entry, Bytes)>,
+    /// No part of the record: whether `replies` are the outcomes of an item, which a native write must keep too.
+    pub(super) is_of_item: bool,
 }
 
 impl DedupEntries {
@@ -72,7 +79,7 @@ impl DedupEntries {
         let replies = bytes.split_off(..usize::from(len))?.to_vec();
         let mut entries = Vec::with_capacity(bytes.len() / ENTRY_LEN + 1);
         entries.extend_from_slice(bytes.as_chunks().0);
-        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies, recalled: None })
+        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies, ..Self::default() })
     }
 
     /// The encoded entries, after the version of their register.
@@ -109,13 +116,47 @@ impl DedupEntries {
         self.recalled = Some(Box::new(recalled));
     }
 
+    /// Asks `cached` for the outcome of each repeated write of an item that has an entry, but no outcome in the record.
+    pub(super) fn recall_outcomes(
+        &mut self,
+        operations: &[Operation],
+        mut cached: impl FnMut(&Entry) -> Option<Bytes>,
+    ) {
+        for operation in operations {
+            if operation.is_repeat
+                && let Some(&entry) = self.entry(short_id(operation))
+                && entry[24] == REPLIES_TAG
+                && self.outcome_of(&entry).is_none()
+                && let Some(outcome) = cached(&entry)
+            {
+                self.evicted_outcomes.push((entry, outcome));
+            }
+        }
+    }
+
+    pub(super) fn take_evicted_outcomes(&mut self) -> Vec<(Entry, Bytes)> {
+        std::mem::take(&mut self.evicted_outcomes)
+    }
+
+    fn entry(&self, id: [u8; 8]) -> Option<&Entry> {
+        match self.entries.iter().find(|entry| entry[..8] == id) {
+            Some(entry) => Some(entry),
+            None => self.recalled.as_ref()?.entries.iter().find(|entry| entry[..8] == id),
+        }
+    }
+
+    fn outcome_of(&self, entry: &Entry) -> Option<Bytes> {
+        if let Some(outcome) = item_outcomes::find(&self.replies, id_of(entry).to_be_bytes()) {
+            return Some(Bytes::copy_from_slice(outcome));
+        }
+        let (_, outcome) = self.evicted_outcomes.iter().find(|(evicted, _)| evicted == entry)?;
+        Some(outcome.clone())
+    }
+
     /// The verdict, the version and the kept replies of an earlier attempt.
     pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64, Option<Bytes>)> {
         let id = short_id(operation);
-        let entry = match self.entries.iter().find(|entry| entry[..8] == id) {
-            Some(entry) => entry,
-            None => self.recalled.as_ref()?.entries.iter().find(|entry| entry[..8] == id)?,
-        };
+        let entry = self.entry(id)?;
         let mut rest = &entry[16..];
         let version = rest.get_u64();
         let verdict = match (rest.get_u8(), rest.get_i64()) {
@@ -133,11 +174,11 @@ impl DedupEntries {
             return None;
         }
         if matches!(operation.change, Change::Item(_)) {
-            let outcome = if verdict == Verdict::Ok { Some(&[][..]) } else { item_outcomes::find(&self.replies, id) };
-            let reply = outcome.map(|outcome| encode(&ItemReply { outcome: outcome.to_vec().into(), entries: None }));
+            let outcome = if verdict == Verdict::Ok { Some(Bytes::new()) } else { self.outcome_of(entry) };
+            let reply = outcome.map(|outcome| encode(&ItemReply { outcome, entries: None }));
             return Some((verdict, version, reply));
         }
-        let has_replies = !self.replies.is_empty() && self.entries.last()?[..8] == id;
+        let has_replies = !self.is_of_item && !self.replies.is_empty() && self.entries.last()?[..8] == id;
         Some((verdict, version, has_replies.then(|| self.replies.clone().into())))
             .filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
     }
@@ -185,8 +226,17 @@ impl DedupEntries {
     }
 
     pub(super) fn add(&mut self, operation: &Operation, mut verdict: Verdict, version: u64, replies: Option<&Bytes>) {
+        let mut item_outcome = None;
         match replies {
-            Some(reply) if matches!(operation.change, Change::Item(_)) => verdict = self.keep_outcome(operation, reply),
+            Some(reply) if matches!(operation.change, Change::Item(_)) => {
+                verdict = Verdict::Replies;
+                match ItemReply::decode(reply) {
+                    Some(ItemReply { outcome, .. }) if outcome.is_empty() => verdict = Verdict::Ok,
+                    Some(ItemReply { outcome, .. }) => item_outcome = Some(outcome),
+                    None => {}
+                }
+            }
+            _ if self.is_of_item => {}
             Some(replies) if replies.len() <= REPLIES_LEN_MAX => self.replies = replies.to_vec(),
             _ => self.replies.clear(),
         }
@@ -199,7 +249,7 @@ impl DedupEntries {
             Verdict::Integer(number) => (5, number),
             Verdict::Ok => (6, 0),
             Verdict::Nil => (7, 0),
-            Verdict::Replies | Verdict::Blocked => (8, 0),
+            Verdict::Replies | Verdict::Blocked => (REPLIES_TAG, 0),
         };
         let mut entry = [0; ENTRY_LEN];
         let mut rest = &mut entry[..];
@@ -209,25 +259,25 @@ impl DedupEntries {
         rest.put_u8(tag);
         rest.put_i64(number);
         self.entries.push(entry);
-    }
-
-    /// Keeps the outcome of an item's write, and returns the verdict for its entry.
-    fn keep_outcome(&mut self, operation: &Operation, reply: &[u8]) -> Verdict {
-        if let Some(ItemReply { outcome, .. }) = ItemReply::decode(reply) {
-            if outcome.is_empty() {
-                return Verdict::Ok;
+        if let Some(outcome) = item_outcome {
+            for (id, evicted) in item_outcomes::push(&mut self.replies, short_id(operation), outcome, REPLIES_LEN_MAX) {
+                if let Some(&entry) = self.entry(id) {
+                    self.evicted_outcomes.push((entry, evicted));
+                }
             }
-            item_outcomes::push(&mut self.replies, short_id(operation), &outcome, REPLIES_LEN_MAX);
         }
-        Verdict::Replies
     }
 
     /// Like [`Self::evict`], for an item of a table, whose retries come within `window_ms`.
     pub(super) fn evict_of_item(&mut self, before: usize, now: WallTime, window_ms: u64) {
-        let count = self.excess(before, now, WallTime(now.0.saturating_sub(window_ms)), RECENT_ITEM_ENTRIES_MAX);
+        let oldest = WallTime(now.0.saturating_sub(window_ms));
+        let count = self.excess(before, now, oldest, RECENT_ITEM_ENTRIES_MAX);
         for entry in &self.entries[..count] {
-            item_outcomes::evict(&mut self.replies, &entry[..8]);
+            if let Some(outcome) = item_outcomes::evict(&mut self.replies, &entry[..8]) {
+                self.evicted_outcomes.push((*entry, outcome));
+            }
         }
+        self.evicted_outcomes.retain(|(entry, _)| stamp(entry).time() >= oldest);
         self.evict_first(count);
     }
 

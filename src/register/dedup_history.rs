@@ -53,6 +53,11 @@ impl DedupHistories {
     /// No shorter record is that of a hot item.
     pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
 
+    /// The bytes of all entries.
+    pub fn bytes(&self) -> usize {
+        self.entries * ENTRY_LEN
+    }
+
     /// Makes the history of a key end with the entries of a record. Without an overlap, the history is reset.
     pub(super) fn follow(&mut self, key: &StoredKey, record: &DedupEntries) {
         let mut history = self.by_key.remove(&hash_of(key)).unwrap_or_else(|| History::new(key, Stamp::ZERO));

@@ -14,7 +14,8 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+    self, Ballot, DedupHistories, FencePurpose, Fenced, OutcomeCache, Promises, Proposal, Proposed, Register, Round,
+    Stage, Standing,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -55,6 +56,15 @@ impl<A: Clone> Replica<A> {
 
     pub fn dedup_histories(&mut self) -> &mut DedupHistories {
         &mut self.dedup_histories
+    }
+
+    pub fn outcome_cache(&mut self) -> &mut OutcomeCache {
+        &mut self.outcome_cache
+    }
+
+    /// The memory of the dedup histories and the outcome cache.
+    pub fn dedup_bytes(&self) -> usize {
+        self.dedup_histories.bytes() + self.outcome_cache.bytes()
     }
 
     /// Sets the promises that were loaded from the store.
@@ -160,7 +170,14 @@ impl<A: Clone> Replica<A> {
         let standing = self.promises().standing(slice);
         let promised = self.promises().round(slice);
         let reply = match *request {
-            AcceptorRequest::Accept(ref record, _) => return self.accept(command, stage, record, found, effects),
+            AcceptorRequest::Accept(ref record, _, ref outcomes) => {
+                if let Some(outcomes) = outcomes {
+                    for outcome in &outcomes.0 {
+                        self.outcome_cache.insert(outcome);
+                    }
+                }
+                return self.accept(command, stage, record, found, effects);
+            }
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
                 let known = (*request == AcceptorRequest::Fetch).then_some(Ballot::NONE);
@@ -294,6 +311,7 @@ impl<A: Clone> Replica<A> {
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
         if proposal.table.is_some() {
             state.recall_entries(&command.key, &mut self.dedup_histories, proposal);
+            state.recall_outcomes(&command.key, &mut self.outcome_cache, proposal);
         }
         let outcomes = register::apply(&mut state, proposal, before);
         if state.starts_lease && proposal.pulled.is_none() {
@@ -308,6 +326,10 @@ impl<A: Clone> Replica<A> {
         }
         let dot = self.policy.mint.next();
         let growth = state.growth;
+        let mut evicted = None;
+        if proposal.table.is_some() {
+            evicted = state.cache_outcomes(&command.key, &mut self.outcome_cache);
+        }
         record.write(state.into_version(ballot, dot), ConflictRule::Linearizable);
         if let Some(disk) = disk_space::refuses_proposal(self.policy.disk, growth, found, &record) {
             return Err(AcceptorReply::Failed(ReplicaError::DiskFull(disk)));
@@ -318,7 +340,7 @@ impl<A: Clone> Replica<A> {
             .settle(&command.key, base.as_ref(), &mut record, |slice, dot| clocks.is_at_watermark(slice, dot));
         let record = self.pipeline.with_dot_of_base(command, base.as_ref(), Record::with_vote(record.encode(), true));
         let record = self.pipeline.log(command, found.record(), record, effects);
-        effects.push(reply(Proposed::Written(record.clone(), outcomes)));
+        effects.push(reply(Proposed::Written(record.clone(), outcomes, evicted)));
         self.vote(command, found, record, ballot, effects);
         self.pipeline.clocks.minted(dot);
         Ok(())

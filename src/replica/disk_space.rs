@@ -14,12 +14,11 @@ use crate::version::Record;
 pub(super) fn refuses_merge<A>(disk: Option<DiskUsage>, command: &Command<A>, found: &Found) -> Option<DiskUsage> {
     DiskUsage::reaches(disk, DiskPressure::Exhausted)?;
     let (incoming, role) = match &command.action {
-        Action::Merge(record) | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::Write)) => {
+        Action::Merge(record) | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::Write, _)) => {
             (record, Role::Replica)
         }
-        Action::WriteBack(record) | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::WriteBack)) => {
-            (record, Role::WriteBack)
-        }
+        Action::WriteBack(record)
+        | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::WriteBack, _)) => (record, Role::WriteBack),
         Action::Exchange(pulled) => (&pulled.record, Role::Replica),
         _ => return None,
     };

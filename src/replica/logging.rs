@@ -102,7 +102,7 @@ fn reports_rewrites() -> bool {
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
         Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),
-        Action::Acceptor(_, AcceptorRequest::Accept(incoming, _)) => (incoming, false),
+        Action::Acceptor(_, AcceptorRequest::Accept(incoming, ..)) => (incoming, false),
         Action::Exchange(pulled) => (&pulled.record, true),
         Action::Propose(..) => (record, false),
         _ => return Arrival::Own,

@@ -42,6 +42,14 @@ def test_a_counter_returns_each_number_once(urls, client, table):
     assert get(client, table, "a") == item("a", hits=300)
 
 
+def test_a_retry_returns_a_large_item_as_its_first_attempt_has_left_it(urls, client, table):
+    client.put_item(TableName=table, Item=item("a", text="x" * 20_000))
+    update = increment(table, "a") | {"ReturnValues": "ALL_NEW"}
+    replies = write_through(LossyProxy(urls), 100, lambda writer, _: writer.update_item(**update))
+    returned = sorted((reply["Attributes"] for reply in replies), key=lambda new: int(new["hits"]["N"]))
+    assert returned == [item("a", text="x" * 20_000, hits=hits) for hits in range(1, 101)]
+
+
 def test_of_two_conditional_puts_the_one_that_was_applied_succeeds(urls, client, table):
     items = [item(f"{number // 2:02}", writer=number) for number in range(160)]
     errors = write_through(LossyProxy(urls), 160, lambda writer, number: put_if_absent(writer, table, items[number]))

@@ -220,7 +220,7 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
     }
     for effect in &effects {
         if let Effect::Reply { reply: ReplicaReply::Proposed(proposed), .. } = effect
-            && let Proposed::Written(record, _) = &**proposed
+            && let Proposed::Written(record, ..) = &**proposed
         {
             return record.clone();
         }

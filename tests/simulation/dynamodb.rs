@@ -1,8 +1,8 @@
 //! DynamoDB tables in cases that the random mix meets too seldom.
 
 use crate::cases::dynamodb::{
-    disabled_time_to_live, lagging_index, late_removals, paused_indexer, retries, rolling_restart,
-    writes_without_entries,
+    disabled_time_to_live, lagging_index, large_outcomes, late_removals, paused_indexer, retries,
+    retry_after_a_native_write, rolling_restart, writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -14,6 +14,16 @@ fn a_retry_on_a_hot_item_runs_exactly_once_after_a_failover_and_never_twice() {
 #[test]
 fn a_retry_on_a_hot_item_gets_its_outcome_after_a_rolling_restart() {
     assert_clean(rolling_restart);
+}
+
+#[test]
+fn a_retry_gets_large_return_values_after_the_kill_and_the_restart_of_an_owner() {
+    assert_clean(large_outcomes);
+}
+
+#[test]
+fn a_native_write_of_an_item_keeps_the_return_values_of_its_retries() {
+    assert_clean(retry_after_a_native_write);
 }
 
 #[test]

@@ -103,6 +103,7 @@ macro_rules! with_messages {
                 98 ReplicaQuery => ReplicaQueried: Node Cold Array Read Peer 2;
                 99 AttemptProbe => bool: Node Cold Map Read Peer 2;
                 100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer 2;
+                101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer 2;
             }
         }
     };

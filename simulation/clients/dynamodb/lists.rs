@@ -9,12 +9,16 @@ use super::items::elements;
 use super::sdk::Sdk;
 use super::tables::{self, LISTS};
 use crate::clients::cluster::Cluster;
+use crate::dice::Dice;
 use crate::history::{ListTransaction, Span};
 use crate::time::secs;
 
 pub(super) const KEYS: [&str; 3] = ["item-a", "item-b", "item-c"];
 
 pub(super) const HOT_KEY: &str = "item-hot";
+
+/// More than a record keeps of the outcomes of its writes.
+const PADDING_LEN: usize = 4100;
 
 type Reads = Vec<(String, Vec<u64>)>;
 
@@ -42,6 +46,7 @@ pub(super) async fn step_on_hot_item(cluster: &Cluster) {
     let mut increment = address(HOT_KEY);
     increment["UpdateExpression"] = json!("ADD hits :one");
     increment["ExpressionAttributeValues"] = json!({":one": {"N": "1"}});
+    increment["ReturnValues"] = json!("UPDATED_NEW");
     let writes = Cell::new(0);
     let writers = (0..24).map(async |_| {
         let mut sdk = Sdk::new(cluster);
@@ -104,6 +109,11 @@ async fn append(sdk: &mut Sdk<'_>, keys: &[&str], reads: Reads) {
     let returns_list = actions.len() == 1 && sdk.dice.one_in(2);
     if returns_list {
         request["ReturnValues"] = json!("ALL_OLD");
+        if Dice::new(sdk.cluster.seed, "large items").one_in(2) {
+            let expression = request["UpdateExpression"].as_str().unwrap_or_default();
+            request["UpdateExpression"] = json!(format!("{expression}, padding = :padding"));
+            request["ExpressionAttributeValues"][":padding"] = json!({"S": "x".repeat(PADDING_LEN)});
+        }
     }
     let (span, reply) = sdk.access(LISTS, operation, &request).await;
     let mut history = sdk.cluster.history.borrow_mut();

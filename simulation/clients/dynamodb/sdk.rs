@@ -165,6 +165,9 @@ impl<'a> Sdk<'a> {
             Err(_) => (Outcome::Refused, "a DynamoDB call that was refused"),
         };
         self.cluster.happened(event);
+        if is_in_doubt && reply.as_ref().is_ok_and(|reply| reply["Attributes"]["padding"].is_object()) {
+            self.cluster.happened("a retry that returned a large DynamoDB item");
+        }
         (Span { asked, ended: self.cluster.now(), outcome }, reply)
     }
 

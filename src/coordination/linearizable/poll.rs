@@ -89,7 +89,7 @@ impl Poll {
     /// The ballot that a quorum has voted for in a successful read or Accept.
     pub(super) fn chosen_ballot(&self) -> Ballot {
         match &self.request {
-            Some(AcceptorRequest::Accept(record, _)) => Ballot::of(record),
+            Some(AcceptorRequest::Accept(record, ..)) => Ballot::of(record),
             _ => self.newest,
         }
     }

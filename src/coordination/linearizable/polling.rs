@@ -107,7 +107,7 @@ impl<C> Proposer<'_, C> {
         if owner == self.machine.node {
             return self.execute(id, poll, Action::Acceptor(poll.voters.stage, request));
         }
-        let credit = self.machine.peers.take_replica(owner, request.record_len(), self.now, is_needed);
+        let credit = self.machine.peers.take_replica(owner, request.payload_len(), self.now, is_needed);
         // The owner is up but overloaded. The poll must not treat it as down, since it may have the newest record.
         if credit == Err(NoCredit::Spent) && self.machine.peers.detector.check(owner).is_ok() {
             poll.has_busy_owner = true;
@@ -160,11 +160,14 @@ impl<C> Proposer<'_, C> {
         };
         poll.began = self.now;
         match proposed {
-            Proposed::Written(record, outcomes) => {
+            Proposed::Written(record, outcomes, mut evicted) => {
+                if failpoints::is_planted(PlantedBug::SendNoEvictedOutcomes) {
+                    evicted = None;
+                }
                 batch.phase = Phase::Accepting;
                 batch.outcomes = outcomes;
                 // The local replica votes for its own record without being asked.
-                poll.request = Some(AcceptorRequest::Accept(record, batch.accept_reason()));
+                poll.request = Some(AcceptorRequest::Accept(record, batch.accept_reason(), evicted));
             }
             Proposed::NeedsPull(local_ballot) => {
                 batch.phase = Phase::Pulling;
@@ -213,7 +216,7 @@ impl<C> Proposer<'_, C> {
                 this.on_local_reply(poll, purpose, &reply);
             } else if this.machine.peers.is_linked(from) {
                 // Release the flow-control credits that `ask` has taken for this request.
-                let sent_len = poll.request.as_ref().map_or(0, AcceptorRequest::record_len);
+                let sent_len = poll.request.as_ref().map_or(0, AcceptorRequest::payload_len);
                 this.machine.peers.give_replica(from, sent_len, this.now);
             }
             // The acceptor can't read its record of the key until a repair replaces that record.

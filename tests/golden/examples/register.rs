@@ -6,7 +6,7 @@ use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
     AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, DedupHistoryPage,
-    DedupHistoryPull, PromisesRaise, PromisesRaised, RecoveredPromises,
+    DedupHistoryPull, EvictedOutcome, EvictedOutcomes, OutcomePull, PromisesRaise, PromisesRaised, RecoveredPromises,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -32,6 +32,8 @@ pub fn examples() -> Vec<Example> {
         version: Some(7),
         replies: None,
     };
+    let outcomes = Some(Box::new(EvictedOutcomes(vec![evicted_outcome()])));
+    let with_outcome = AcceptorRequest::Accept("record".into(), AcceptReason::Write, outcomes);
     vec![
         request("if the version is 7", Delete { condition: Some(Condition::Version(7)), ..delete() }),
         request("if the value is milk", Delete { condition: Some(Condition::Value("milk".into())), ..delete() }),
@@ -40,6 +42,10 @@ pub fn examples() -> Vec<Example> {
         request(
             "every request",
             AcceptorBatch { view: View::default(), sent: WallTime(1), items: requests().map(item).into() },
+        ),
+        request(
+            "an Accept with an outcome",
+            AcceptorBatch { view: View::default(), sent: WallTime(1), items: vec![item(with_outcome)] },
         ),
         reply::<AcceptorBatch>(
             "every reply",
@@ -50,6 +56,8 @@ pub fn examples() -> Vec<Example> {
             "one entry",
             Some(DedupHistoryPage { entries: vec![6; 33].into(), forgotten: Stamp(5) }),
         ),
+        request("of one write", OutcomePull { slice: rounds[0].0, id: [1, 2] }),
+        reply::<OutcomePull>("cached", Some(evicted_outcome())),
         request("one slice", PromisesRaise { stage: Stage(3), rounds: rounds.clone() }),
         reply::<PromisesRaise>(
             "one slice",
@@ -66,6 +74,10 @@ pub fn examples() -> Vec<Example> {
     ]
 }
 
+fn evicted_outcome() -> EvictedOutcome {
+    EvictedOutcome { id: [1, 2], stamp: Stamp(5), outcome: "outcome".into() }
+}
+
 fn requests() -> [AcceptorRequest; 8] {
     use AcceptorRequest::*;
     [
@@ -73,10 +85,10 @@ fn requests() -> [AcceptorRequest; 8] {
         Begin(Round(9)),
         Prepare(Round(9)),
         Pull(Round(9), Ballot(4)),
-        Accept("record".into(), AcceptReason::Write),
+        Accept("record".into(), AcceptReason::Write, None),
         Read,
         Fetch,
-        Accept("record".into(), AcceptReason::WriteBack),
+        Accept("record".into(), AcceptReason::WriteBack, None),
     ]
 }
 

@@ -73,6 +73,53 @@ pub fn rolling_restart(seed: u64) -> Simulation {
     simulation
 }
 
+/// Retries need outcomes that no record has: while an owner is down, and after it has restarted.
+pub fn large_outcomes(seed: u64) -> Simulation {
+    let [killed, first, second] = [0, 1, 2].map(|offset| 1 + (seed + offset) % 3);
+    simulation(seed, "retries with large outcomes")
+        .client("alice", move |cluster| async move {
+            let mut sdk = with_table(&cluster).await?;
+            let mut calls = Vec::new();
+            // Enough items that each node is the proposer of some.
+            for name in 0..16 {
+                let mut update = increment(&name.to_string());
+                update["UpdateExpression"] = json!("ADD hits :one SET padding = :padding");
+                update["ExpressionAttributeValues"][":padding"] = json!({"S": "x".repeat(5000)});
+                for returns in ["ALL_NEW", "ALL_OLD"] {
+                    update["ReturnValues"] = json!(returns);
+                    let mut call = sdk.prepare("UpdateItem", &update);
+                    let reply = sdk.attempt(first, &mut call).await?;
+                    calls.push((call, reply));
+                }
+            }
+            for at in [14, 28] {
+                cluster.until(secs(at)).await;
+                let retries = calls.iter_mut().map(async |(call, reply)| {
+                    expect("the reply to a retry", &sdk.attempt(second, call).await?, reply)
+                });
+                try_join_all(retries).await?;
+            }
+            expect("an item", &get(&mut sdk, "0").await?["hits"], &json!({"N": "2"}))
+        })
+        .at(secs(13), Fault::Kill(vec![killed]))
+        .at(secs(20), Fault::Restart(vec![killed]))
+}
+
+/// The native protocol replaces an item between a call and its retry.
+pub fn retry_after_a_native_write(seed: u64) -> Simulation {
+    simulation(seed, "a retry after a native write").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let mut update = increment("a");
+        update["ReturnValues"] = json!("ALL_NEW");
+        let mut call = sdk.prepare("UpdateItem", &update);
+        let reply = sdk.attempt(1, &mut call).await?;
+        let bucket = cluster.client().await.unrecorded().bucket(TABLE);
+        let key = bucket.keys().try_next().await?.ok_or("the table is empty")?;
+        bucket.replace(&key, item("a", "high").to_string()).await?;
+        expect("the reply to the retry", &sdk.attempt(2, &mut call).await?, &reply)
+    })
+}
+
 async fn increment_300_times(cluster: &Cluster) -> ClientResult {
     for _ in 0..30 {
         try_join_all((0..10).map(async |_| Sdk::new(cluster).call("UpdateItem", &increment("hot")).await)).await?;

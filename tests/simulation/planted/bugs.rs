@@ -171,6 +171,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),
     (PlantedBug::IgnoreDedupHistoryGap, In(cases::dynamodb::retries)),
     (PlantedBug::SkipDedupBackfill, In(cases::dynamodb::rolling_restart)),
+    (PlantedBug::SendNoEvictedOutcomes, In(cases::dynamodb::large_outcomes)),
+    (PlantedBug::SkipOutcomePull, In(cases::dynamodb::large_outcomes)),
     (PlantedBug::TrustAnIndexEntry, In(cases::dynamodb::writes_without_entries)),
     (PlantedBug::SkipIndexRepair, Only(&[DynamoDb, NewestVersion, Fault(KillOne)])),
     (PlantedBug::SkipIndexSweep, In(cases::dynamodb::writes_without_entries)),
