@@ -66,6 +66,8 @@ pub struct Monitor {
     resumed: Moment,
     /// Since when the good links reach no majority of the members.
     cut_off_since: Option<Moment>,
+    /// When the open links last reached no majority of the members.
+    lacked_quorum_at: Option<Moment>,
 }
 
 impl Monitor {
@@ -84,6 +86,7 @@ impl Monitor {
             cpu_stalls: Stalls::default(),
             resumed: Moment::default(),
             cut_off_since: None,
+            lacked_quorum_at: None,
         }
     }
 
@@ -281,6 +284,9 @@ impl Monitor {
             self.cut_off_since = None;
         } else {
             self.cut_off_since.get_or_insert(now);
+            if !self.has_majority(|peer| peer.is_linked) {
+                self.lacked_quorum_at = Some(now);
+            }
         }
     }
 
@@ -357,7 +363,12 @@ impl Monitor {
             return None;
         }
         // The pauses of this node stall its links too, which is no fault of the network.
-        self.sickness(now).filter(|sickness| !sickness.is_local())
+        let sickness = self.sickness(now).filter(|sickness| !sickness.is_local())?;
+        // After an outage, the peers avoid this node until they have reconnected to it.
+        if self.lacked_quorum_at.is_some_and(|at| now.since(at) < LASTING_AFTER) {
+            return Some(Sickness::NoQuorum);
+        }
+        Some(sickness)
     }
 }
 

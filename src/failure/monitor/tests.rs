@@ -233,6 +233,29 @@ fn members_behind_closed_links_count_as_up_unless_every_open_link_is_down() {
 }
 
 #[test]
+fn the_end_of_an_outage_is_not_reported_as_a_fault_of_the_network() {
+    let at = |millis: u64| Moment::from_micros(millis * 1000);
+    let members = |link| BTreeMap::from([(id(A), None), (id(B), link), (id(C), None)]);
+    let mut monitor = Monitor::new(id(A), Duration::from_millis(50));
+    let mut unlinked_peer = Monitor::new(id(B), Duration::from_millis(50));
+    unlinked_peer.set_members(&members(None));
+    monitor.set_members(&members(None));
+    for now in (0..6000).step_by(100).map(at) {
+        monitor.tick(Delays::default(), now);
+    }
+    monitor.set_members(&members(Some(IncarnationId(1))));
+    let mut reported = Vec::new();
+    for now in (6000..12_000).step_by(100).map(at) {
+        monitor.on_reply(id(B), Some(unlinked_peer.report(now)), now);
+        monitor.on_probe(unlinked_peer.report(now), now);
+        monitor.tick(Delays::default(), now);
+        reported.push(monitor.ranking(now).lasting_sickness);
+    }
+    reported.dedup();
+    assert_eq!(reported, [Some(Sickness::NoQuorum), Some(Sickness::Network)]);
+}
+
+#[test]
 fn a_node_whose_forty_links_hang_finds_itself_sick_within_three_timeouts() {
     let mut monitor = Monitor::new(id(A), Duration::from_millis(50));
     monitor.set_members(&BTreeMap::from_iter((0..=40).map(|index| (id(index), Some(IncarnationId(1))))));
