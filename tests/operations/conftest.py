@@ -37,6 +37,8 @@ def shared_site(new_site):
 @pytest.fixture(scope="session")
 def cluster(shared_site):
     """The three nodes of "Create a cluster", which each test leaves healthy."""
+    # Many nodes share the cores, so they pause as SICK_NODES.md describes, which has this remedy.
+    shared_site.env["CARTWHEEL_COORDINATION__SILENT_MS"] = "20000"
     shared_site.create_cluster()
     return shared_site
 
