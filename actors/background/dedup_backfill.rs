@@ -13,8 +13,8 @@ use cartwheel::message::register::{DedupHistoryPage, DedupHistoryPull, EvictedOu
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
-use futures::future::{join, try_join_all};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::future::join;
+use futures::stream::{self, FuturesUnordered, StreamExt};
 
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
@@ -32,14 +32,25 @@ const OUTCOMES_AT_ONCE: usize = 16;
 
 /// Never returns. Sleeps while the cluster has no table.
 pub async fn backfill_dedup_histories(node: Arc<NodeContext>) {
+    // Two loops, since a page from a peer that hangs takes longer than the port holds a retry for its outcome.
+    join(repeat(&node, Backfill::Outcomes), repeat(&node, Backfill::Histories)).await;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Backfill {
+    Outcomes,
+    Histories,
+}
+
+async fn repeat(node: &NodeContext, backfill: Backfill) {
     let mut had_tables = false;
     loop {
         let changed = node.shards.ring.changed();
         let has_tables = node.ring().buckets().any(|bucket| bucket.table.is_some());
         if !has_tables || failpoints::is_planted(PlantedBug::SkipDedupBackfill) {
-            if had_tables {
+            if had_tables && backfill == Backfill::Outcomes {
                 // A replica that has restarted has no outcomes to free.
-                let _ = expire_outcomes(&node, WallTime(u64::MAX)).await;
+                let _ = expire_outcomes(node, WallTime(u64::MAX)).await;
             }
             had_tables = false;
             changed.await;
@@ -47,9 +58,12 @@ pub async fn backfill_dedup_histories(node: Arc<NodeContext>) {
         }
         had_tables = true;
         let oldest = WallTime(node.cluster_clock.now().0.saturating_sub(node.config.max_write_age_ms.into()));
-        let (outcomes, histories) = join(backfill_outcomes(&node, oldest), backfill_histories(&node, oldest)).await;
-        if let Err(error) = outcomes.and(histories) {
-            tracing::debug!(%error, "a backfill for the retries of items has failed");
+        let result = match backfill {
+            Backfill::Outcomes => backfill_outcomes(node, oldest).await,
+            Backfill::Histories => backfill_histories(node, oldest).await,
+        };
+        if let Err(error) = result {
+            tracing::debug!(%error, ?backfill, "a backfill for the retries of items has failed");
         }
         tokio::time::sleep(ATTEMPT_INTERVAL).await;
     }
@@ -77,14 +91,15 @@ async fn backfill_outcomes(node: &NodeContext, oldest: WallTime) -> Result<(), R
     if failpoints::is_planted(PlantedBug::SkipOutcomePull) {
         return Ok(());
     }
-    for some in pulls.chunks(OUTCOMES_AT_ONCE) {
-        try_join_all(some.iter().map(|pull| backfill_outcome(node, pull))).await?;
+    let mut backfills = stream::iter(pulls).map(|pull| backfill_outcome(node, pull)).buffer_unordered(OUTCOMES_AT_ONCE);
+    while let Some(result) = backfills.next().await {
+        result?;
     }
     Ok(())
 }
 
 /// Asks all other owners at once, since one of them may hang.
-async fn backfill_outcome(node: &NodeContext, pull: &OutcomePull) -> Result<(), RequestError> {
+async fn backfill_outcome(node: &NodeContext, pull: OutcomePull) -> Result<(), RequestError> {
     let mut replies = FuturesUnordered::new();
     for peer in node.ring().other_owners(pull.slice, node.node) {
         replies.push(node.peers.call_within(peer, pull.clone(), OUTCOME_TIMEOUT));
