@@ -470,6 +470,8 @@ planted_bugs! {
     SendNoEvictedOutcomes,
     /// A proposer does not pull an outcome that it has not cached.
     SkipOutcomePull,
+    /// An intent or an unfinished transaction record from a clock that was ahead stays until its due time.
+    SkipPostdatedIntents,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.

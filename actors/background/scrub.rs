@@ -8,6 +8,7 @@ use actix::Addr;
 use bytes::Bytes;
 use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
 use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
@@ -16,7 +17,8 @@ use cartwheel::repair::{Scrub, Scrubbed};
 use cartwheel::replica::Action;
 use cartwheel::store::{RangeRead, StoredKey, successor};
 use cartwheel::version::RecordHeader;
-use tokio::time::sleep;
+use futures::future::join_all;
+use tokio::time::{sleep, timeout};
 
 use super::context::NodeContext;
 use super::gc::{Collect, GcActor};
@@ -26,6 +28,9 @@ use crate::shard::AtReplica;
 
 /// The delay between scrub passes, so that a small store is read at most once a second.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// As many gets as a step of the job `gc` sends.
+const TOUCHES_AT_ONCE: usize = 256;
 
 /// Runs the scrub for ever, starting at a random partition because a node may restart before a pass completes.
 pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
@@ -54,6 +59,7 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
         // A pass may take a day, and blob GC waits for these records.
         let damaged = node.store.upgrade().map(|store| store.take_damaged()).unwrap_or_default();
         rewrite(node, &Vec::from_iter(damaged.into_iter().filter_map(|key| StoredKey::parse(key).ok()))).await;
+        resolve_postdated(node, &scrubbed).await;
         let (keys, awaited) = (scrubbed.purgeable, scrubbed.awaited);
         if !keys.is_empty() || !awaited.is_empty() {
             // If `GcActor` loses these candidates in a restart, the next pass finds them again.
@@ -135,6 +141,24 @@ async fn end_size_check(node: &NodeContext, read: &RangeRead, mut until: Bytes) 
     // A replica that has restarted meanwhile skips the range.
     for partition in node.shards.at_replicas(records, |(key, _)| key.slice(), end).await.unwrap_or_default().concat() {
         tracing::warn!(partition = partition.0, "the scrub has corrected the sizes of the buckets in a partition");
+    }
+}
+
+/// Passes postdated intents and transaction records to the resolver, as the job `gc` does with those that are due.
+async fn resolve_postdated(node: &NodeContext, scrubbed: &Scrubbed) {
+    let Some(now) = node.cluster_clock.certain() else {
+        return;
+    };
+    // A restore ends by comparing the stored records with its backup.
+    if node.ring().restoring().is_some() || failpoints::is_planted(PlantedBug::SkipPostdatedIntents) {
+        return;
+    }
+    let records = LocalRecords(node);
+    let targets =
+        Vec::from_iter(scrubbed.postdated(now).iter().filter_map(|key| records.target(key.as_bytes().clone())));
+    for some in targets.chunks(TOUCHES_AT_ONCE) {
+        // A register without a quorum must not hold up the scrub. The next pass finds that register again.
+        join_all(some.iter().map(|target| timeout(PASS_INTERVAL, records.touch(target)))).await;
     }
 }
 

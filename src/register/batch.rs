@@ -181,7 +181,8 @@ impl Register {
     fn blocking_intent(&self, is_write: bool, now: WallTime) -> Option<&Intent> {
         let intent = self.intent.as_deref()?;
         // The job `gc` finds an abandoned reservation by a get that has to wait.
-        if !is_write && intent.is_reservation() && self.due_ms.is_some_and(|due_ms| now.0 < due_ms) {
+        let is_recent = |due_ms| now.0 < due_ms && !Unresolved::is_postdated(WallTime(due_ms), now);
+        if !is_write && intent.is_reservation() && self.due_ms.is_some_and(is_recent) {
             return None;
         }
         let passes = if is_write { PlantedBug::WritePastAnIntent } else { PlantedBug::ReadPastAnIntent };
@@ -597,6 +598,14 @@ mod tests {
         // A late copy of the reservation must not replace the intent.
         let late = step(1, TransactionChange::Reserve(owner("ours", 1)));
         assert_eq!(run(&mut register, 1, 5, late), Ok(Verdict::Blocked));
+    }
+
+    #[test]
+    fn a_reservation_from_a_clock_that_was_ahead_holds_up_a_get() {
+        let mut register = Register::default();
+        run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Reserve(owner("ours", 1)))).unwrap();
+        assert_eq!(run(&mut register, 1, 3_599_000, Operation::get()), Ok(Verdict::Unchanged));
+        assert_eq!(run(&mut register, 1, 1, Operation::get()), Ok(Verdict::Blocked));
     }
 
     #[test]

@@ -8,7 +8,8 @@ use crate::counters::ScrubCounters;
 use crate::gc::SliceClocks;
 use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
 use crate::store::{Range, RangeRead, SliceId, StoredKey, successor};
-use crate::version::{Origin, Record};
+use crate::time::WallTime;
+use crate::version::{Origin, Record, Unresolved};
 
 /// The bytes that the scrub reads per step under client load: a megabyte of small records would occupy a core for
 /// milliseconds. An idle node reads larger ranges, since fewer steps cost less.
@@ -35,11 +36,20 @@ pub struct Scrubbed {
     pub purgeable: Vec<StoredKey>,
     /// The origins that must be closed before tombstones can be purged, or dedup ids and long histories pruned.
     pub awaited: BTreeSet<(SliceId, Origin)>,
+    /// The intents and the unfinished transaction records, with their due times.
+    unresolved: Vec<(StoredKey, WallTime)>,
     /// Whether the range was the last range of the pass.
     pub is_last: bool,
 }
 
 impl Scrubbed {
+    /// The keys of the intents and unfinished transaction records from a clock that was ahead. The index of expiries
+    /// shows these keys only after the error of that clock has passed.
+    pub fn postdated(&self, now: WallTime) -> Vec<StoredKey> {
+        let postdated = self.unresolved.iter().filter(|(_, due)| Unresolved::is_postdated(*due, now));
+        postdated.map(|(key, _)| key.clone()).collect()
+    }
+
     fn add(&mut self, key: &Bytes, record: &Bytes, gc_watermark: &SliceClocks) {
         self.counters.records += 1;
         self.counters.bytes += (key.len() + record.len()) as u64;
@@ -61,6 +71,9 @@ impl Scrubbed {
         self.counters.tombstones += u64::from(is_tombstone);
         self.counters.dedup_ids += dedup_ids.len() as u64;
         self.counters.dedup_id_bytes += dedup_ids.encoded_len() as u64;
+        if let Some(unresolved) = record.unresolved() {
+            self.unresolved.push((key.clone(), WallTime(unresolved.due_ms)));
+        }
         let Some(clock) = gc_watermark.get(&key.slice()) else {
             return;
         };

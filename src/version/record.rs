@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::{Attributes, ConflictRule, Context, DedupIds, Digest, Dot, EndedWrites, History, Origin, RequestId, Stamp};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::DEDUP_IDS_MAX;
+use crate::time::WallTime;
 
 /// The value that one write has stored, with the dots of all attempts of the write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,17 @@ pub struct Unresolved {
     pub intended_len: Option<usize>,
     /// The encoded intent; empty for a transaction record.
     pub intent: Bytes,
+}
+
+impl Unresolved {
+    /// A due time is `TRANSACTION_PATIENCE` after its step; the rest allows for the skew of clocks.
+    const DUE_AHEAD_MAX_MS: u64 = 10_000;
+
+    /// Whether a clock that was ahead has set this due time. Such a register counts as due, since a resolver may look at
+    /// an attempt at any time.
+    pub(crate) fn is_postdated(due: WallTime, now: WallTime) -> bool {
+        now != WallTime::UNKNOWN && due.0.saturating_sub(now.0) > Self::DUE_AHEAD_MAX_MS
+    }
 }
 
 impl Version {

@@ -1,6 +1,8 @@
 //! Transactions beside coordinators that stall, repeat their steps or crash.
 
-use crate::cases::transactions::{crash_of_a_coordinator, executions, query_beside_unfinished_deletes, stuck_intent};
+use crate::cases::transactions::{
+    crash_of_a_coordinator, executions, postdated_intents, query_beside_unfinished_deletes, stuck_intent,
+};
 use crate::seeds::assert_clean;
 
 #[test]
@@ -11,6 +13,11 @@ fn the_executions_of_the_model_keep_transactions_atomic() {
 #[test]
 fn an_intent_that_no_node_can_resolve_is_reported_and_outlasts_tombstone_gc() {
     assert_clean(stuck_intent);
+}
+
+#[test]
+fn the_intents_from_a_clock_that_was_hours_ahead_are_resolved() {
+    assert_clean(postdated_intents);
 }
 
 #[test]

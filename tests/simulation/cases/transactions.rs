@@ -23,7 +23,7 @@ use cartwheel::time::Moment;
 use cartwheel::transaction::{Committed, Compared, KeyStep, Plan, SnapshotRead, Transaction};
 use cartwheel::version::{ConflictRule, RequestId};
 use cartwheel_client::{Client, Error};
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 use futures::future::join_all;
 
 const BANK: &str = "bank";
@@ -45,17 +45,17 @@ fn check_absent(key: &str) -> TransactItem {
 }
 
 impl Stage {
-    async fn new(cluster: Cluster) -> Result<Self, Error> {
+    async fn new(cluster: Cluster, replicas: u8) -> Result<Self, Error> {
         let client = cluster.client().await.unrecorded().clone();
         cluster.until(secs(3)).await;
         let policy =
-            Bucket { name: BANK.to_owned(), conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(3) };
+            Bucket { name: BANK.to_owned(), conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(replicas) };
         let bank = client.create_bucket(policy).await?;
-        let records = client.create_bucket(Bucket::of_transactions(Keyspace(3))).await?;
+        let records = client.create_bucket(Bucket::of_transactions(Keyspace(replicas))).await?;
         cluster.sleep(secs(1)).await;
         // Plans use only the buckets of this ring.
         let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
-        let epoch = Epoch::founded(vec![member], 3, PROTOCOL_VERSIONS.max);
+        let epoch = Epoch::founded(vec![member], replicas, PROTOCOL_VERSIONS.max);
         let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
         let ring = Ring::new(Arc::new(layout), [bank, records.clone()]);
         Ok(Self { cluster, client, ring, records: records.id })
@@ -284,7 +284,7 @@ fn cluster(seed: u64) -> Simulation {
 
 pub fn executions(seed: u64) -> Simulation {
     cluster(seed).client("coordinator", async |cluster| {
-        let stage = Stage::new(cluster).await?;
+        let stage = Stage::new(cluster, 3).await?;
         stage.aborts().await?;
         stage.late_prepare().await?;
         stage.reservation().await?;
@@ -296,7 +296,31 @@ pub fn executions(seed: u64) -> Simulation {
 }
 
 pub fn stuck_intent(seed: u64) -> Simulation {
-    cluster(seed).step(millis(8)).client("coordinator", async |cluster| Stage::new(cluster).await?.stuck_intent().await)
+    cluster(seed)
+        .step(millis(8))
+        .client("coordinator", async |cluster| Stage::new(cluster, 3).await?.stuck_intent().await)
+}
+
+/// While the clock of a single node is two hours ahead, coordinators abandon a commit, a prepare and a reservation. No
+/// request meets their keys.
+pub fn postdated_intents(seed: u64) -> Simulation {
+    let abandon = async |cluster: Cluster| -> ClientResult {
+        let stage = Stage::new(cluster, 1).await?;
+        let cluster = &stage.cluster;
+        cluster.inject(cluster.now(), Fault::Machine(1, MachineFault::JumpClock(2 * 3_600_000)));
+        cluster.sleep(secs(1)).await;
+        let (mut own, _) = stage.prepared(vec![add("committed")]).await?;
+        assert!(stage.commits(&mut own).await?);
+        stage.prepared(vec![add("prepared")]).await?;
+        let mut own = stage.transaction(vec![add("reserved")]);
+        stage.advance(&mut own).await?;
+        if let Some((key, Step::Prepare(prepare))) = own.steps().pop() {
+            stage.send(&[(key, Step::Reserve(prepare.owner))]).await?;
+        }
+        cluster.inject(cluster.now(), Fault::Machine(1, MachineFault::SetClockRight));
+        Ok(())
+    };
+    cluster(seed).nodes(1).step(millis(8)).client("coordinator", abandon).settles_within(secs(30))
 }
 
 /// Clients of two nodes transfer all the time, and one of these nodes crashes.
@@ -319,7 +343,7 @@ pub fn crash_of_a_coordinator(seed: u64) -> Simulation {
     };
     cluster(seed)
         .step(millis(1))
-        .client("operator", async |cluster| Ok(Stage::new(cluster).await.map(drop)?))
+        .client("operator", async |cluster| Ok(Stage::new(cluster, 3).await.map(drop)?))
         .client("first", async move |cluster| transfers(cluster, 1).await)
         .client("second", async move |cluster| transfers(cluster, 2).await)
         .at(secs(10) + millis(seed % 100), Fault::Crash(vec![1]))

@@ -65,6 +65,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::WritePastAnIntent, In(cases::transactions::executions)),
     (PlantedBug::ReadASnapshotOnce, In(cases::transactions::executions)),
     (PlantedBug::CompareOnlyVersions, In(cases::transactions::executions)),
+    (PlantedBug::SkipPostdatedIntents, In(cases::transactions::postdated_intents)),
     (PlantedBug::PurgeAnIntent, In(cases::transactions::stuck_intent)),
     (PlantedBug::ReadPastAnIntent, Showing("NotSerializable", &[Transactions, NewestVersion])),
     (PlantedBug::ReadASnapshotOnce, Only(&[Transactions, NewestVersion, Fault(Hold)])),
