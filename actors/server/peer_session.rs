@@ -9,7 +9,7 @@ use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
-use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest};
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
 use cartwheel::message::replica::{
     Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
 };
@@ -257,8 +257,7 @@ impl PeerSession {
         for AcceptorItem { operation, address, stage, request } in items {
             // The replica checks whether it is an acceptor in this stage.
             match age.clone().and(self.target(ring, &address, true)) {
-                Ok(_) if matches!(&request, AcceptorRequest::Accept(record, ..) if Reference::parse(record).is_some()) =>
-                {
+                Ok(_) if request.as_accept().is_some_and(|(record, _)| Reference::parse(record).is_some()) => {
                     failed.push((operation, ReplicaError::Unreachable));
                 }
                 Ok(target) => {

@@ -42,16 +42,22 @@ pub enum AcceptorRequest {
     Prepare(Round),
     /// Reads the key for the proposer of a round. The reply has the record if that is newer than the ballot.
     Pull(Round, Ballot),
-    /// Asks for a vote for this record. Only an item of a table has outcomes, so they need cluster version 2.
-    Accept(
-        Bytes,
-        AcceptReason,
-        #[serde(default, skip_serializing_if = "Option::is_none")] Option<Box<EvictedOutcomes>>,
-    ),
+    /// Asks for a vote for this record.
+    Accept(Bytes, AcceptReason),
     /// Reads the ballot of the key, whatever the promise.
     Read,
     /// Like `Read`, with the record.
     Fetch,
+    /// Like `Accept`, from cluster version 2. The box keeps every command of a replica small.
+    AcceptWithOutcomes(Box<AcceptWithOutcomes>),
+}
+
+/// The record of an item, and the outcomes that its batch has evicted from that record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptWithOutcomes {
+    pub record: Bytes,
+    pub reason: AcceptReason,
+    pub outcomes: Vec<EvictedOutcome>,
 }
 
 /// Why a proposer writes a record.
@@ -74,11 +80,6 @@ pub struct EvictedOutcome {
     pub stamp: Stamp,
     pub outcome: Bytes,
 }
-
-/// The outcomes that one batch has evicted. An Accept boxes them, since its size is that of every command of a replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct EvictedOutcomes(pub Vec<EvictedOutcome>);
 
 /// The replies to the items of [`AcceptorBatch`]es.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,17 +108,39 @@ pub enum AcceptorReply {
 }
 
 impl AcceptorRequest {
+    /// Without outcomes, an Accept has the form that a node of any cluster version knows.
+    pub(crate) fn accept(record: Bytes, reason: AcceptReason, outcomes: Vec<EvictedOutcome>) -> Self {
+        if outcomes.is_empty() {
+            Self::Accept(record, reason)
+        } else {
+            Self::AcceptWithOutcomes(Box::new(AcceptWithOutcomes { record, reason, outcomes }))
+        }
+    }
+
+    /// The record and the reason of an Accept of either form.
+    pub fn as_accept(&self) -> Option<(&Bytes, AcceptReason)> {
+        match self {
+            Self::Accept(record, reason) => Some((record, *reason)),
+            Self::AcceptWithOutcomes(accept) => Some((&accept.record, accept.reason)),
+            _ => None,
+        }
+    }
+
     /// The record of an Accept.
     pub fn record_mut(&mut self) -> Option<&mut Bytes> {
-        if let Self::Accept(record, ..) = self { Some(record) } else { None }
+        match self {
+            Self::Accept(record, _) => Some(record),
+            Self::AcceptWithOutcomes(accept) => Some(&mut accept.record),
+            _ => None,
+        }
     }
 
     /// The bytes of the record and the outcomes in the request.
     pub fn payload_len(&self) -> usize {
         match self {
-            Self::Accept(record, _, None) => record.len(),
-            Self::Accept(record, _, Some(outcomes)) => {
-                record.len() + outcomes.0.iter().map(|evicted| evicted.outcome.len()).sum::<usize>()
+            Self::Accept(record, _) => record.len(),
+            Self::AcceptWithOutcomes(accept) => {
+                accept.record.len() + accept.outcomes.iter().map(|evicted| evicted.outcome.len()).sum::<usize>()
             }
             _ => 0,
         }

@@ -15,7 +15,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
 use crate::message::client::{ItemFailure, RequestError, Sibling};
 use crate::message::encode;
-use crate::message::register::EvictedOutcomes;
+use crate::message::register::EvictedOutcome;
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
 use crate::store::StoredKey;
 use crate::time::WallTime;
@@ -56,7 +56,7 @@ pub enum Proposed {
     /// No operation has changed the record with this ballot.
     Unchanged(Ballot, Vec<Result<Outcome, RequestError>>),
     /// The new record is queued, and the replica's own vote follows. The evicted outcomes are for the Accept.
-    Written(Bytes, Vec<Result<Outcome, RequestError>>, Option<Box<EvictedOutcomes>>),
+    Written(Bytes, Vec<Result<Outcome, RequestError>>, Vec<EvictedOutcome>),
 }
 
 /// The state of one key.
@@ -141,9 +141,8 @@ impl Register {
     }
 
     /// Moves the outcomes that a batch has evicted into the cache, and returns those for the batch's Accept.
-    pub(crate) fn cache_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache) -> Option<Box<EvictedOutcomes>> {
-        let outcomes = cache.insert_batch(key, self.entries.take_evicted_outcomes());
-        if outcomes.is_empty() { None } else { Some(Box::new(EvictedOutcomes(outcomes))) }
+    pub(crate) fn cache_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache) -> Vec<EvictedOutcome> {
+        cache.insert_batch(key, self.entries.take_evicted_outcomes())
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {

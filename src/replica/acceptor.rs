@@ -170,13 +170,12 @@ impl<A: Clone> Replica<A> {
         let standing = self.promises().standing(slice);
         let promised = self.promises().round(slice);
         let reply = match *request {
-            AcceptorRequest::Accept(ref record, _, ref outcomes) => {
-                if let Some(outcomes) = outcomes {
-                    for outcome in &outcomes.0 {
-                        self.outcome_cache.insert(outcome);
-                    }
+            AcceptorRequest::Accept(ref record, _) => return self.accept(command, stage, record, found, effects),
+            AcceptorRequest::AcceptWithOutcomes(ref accept) => {
+                for outcome in &accept.outcomes {
+                    self.outcome_cache.insert(outcome);
                 }
-                return self.accept(command, stage, record, found, effects);
+                return self.accept(command, stage, &accept.record, found, effects);
             }
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
@@ -326,7 +325,7 @@ impl<A: Clone> Replica<A> {
         }
         let dot = self.policy.mint.next();
         let growth = state.growth;
-        let mut evicted = None;
+        let mut evicted = Vec::new();
         if proposal.table.is_some() {
             evicted = state.cache_outcomes(&command.key, &mut self.outcome_cache);
         }

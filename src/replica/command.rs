@@ -121,7 +121,7 @@ impl<A> Command<A> {
     pub fn is_read(&self) -> bool {
         match &self.action {
             Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_) => true,
-            Action::Acceptor(_, request) => !matches!(request, AcceptorRequest::Accept(..)),
+            Action::Acceptor(_, request) => request.as_accept().is_none(),
             _ => false,
         }
     }

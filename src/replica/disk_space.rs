@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::command::{Action, ClientWrite, Command, ReplicaReply};
 use super::found::Found;
 use super::reply::ReplicaError;
-use crate::message::register::{AcceptReason, AcceptorRequest};
+use crate::message::register::AcceptReason;
 use crate::store::{DiskPressure, DiskUsage};
 use crate::usage::{Growth, Role};
 use crate::version::Record;
@@ -14,11 +14,12 @@ use crate::version::Record;
 pub(super) fn refuses_merge<A>(disk: Option<DiskUsage>, command: &Command<A>, found: &Found) -> Option<DiskUsage> {
     DiskUsage::reaches(disk, DiskPressure::Exhausted)?;
     let (incoming, role) = match &command.action {
-        Action::Merge(record) | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::Write, _)) => {
-            (record, Role::Replica)
-        }
-        Action::WriteBack(record)
-        | Action::Acceptor(_, AcceptorRequest::Accept(record, AcceptReason::WriteBack, _)) => (record, Role::WriteBack),
+        Action::Merge(record) => (record, Role::Replica),
+        Action::WriteBack(record) => (record, Role::WriteBack),
+        Action::Acceptor(_, request) => match request.as_accept()? {
+            (record, AcceptReason::Write) => (record, Role::Replica),
+            (record, AcceptReason::WriteBack) => (record, Role::WriteBack),
+        },
         Action::Exchange(pulled) => (&pulled.record, Role::Replica),
         _ => return None,
     };

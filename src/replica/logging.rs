@@ -6,7 +6,6 @@ use super::command::{Action, Command, Effect};
 use super::pipeline::Pipeline;
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
-use crate::message::register::AcceptorRequest;
 use crate::register::version_of;
 use crate::store::Durability;
 use crate::version::{FeedDot, Record};
@@ -102,7 +101,10 @@ fn reports_rewrites() -> bool {
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
         Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),
-        Action::Acceptor(_, AcceptorRequest::Accept(incoming, ..)) => (incoming, false),
+        Action::Acceptor(_, request) => match request.as_accept() {
+            Some((incoming, _)) => (incoming, false),
+            None => return Arrival::Own,
+        },
         Action::Exchange(pulled) => (&pulled.record, true),
         Action::Propose(..) => (record, false),
         _ => return Arrival::Own,

@@ -61,10 +61,6 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
             // No value follows the last field of an array, so none can move.
             return attribute[end..].lines().nth(2) != Some("}");
         }
-        // The same holds for the last field of a tuple variant, which rustfmt puts on the line of its attribute.
-        if attribute[end..].lines().nth(1) == Some("    ),") {
-            return false;
-        }
         let attribute = &attribute[..end];
         let mut words = attribute.split(|c: char| !c.is_alphanumeric() && c != '_');
         words.any(|word| FORBIDDEN.contains(&word))
@@ -93,6 +89,4 @@ fn a_forbidden_attribute_is_found() {
 fn only_the_last_field_of_an_array_may_be_left_out() {
     let field = format!("    #[serde({} = \"f\")] // Only as the last field.\n    a: Option<u8>,\n", FORBIDDEN[0]);
     assert_eq!(forbidden_attributes(&format!("struct A {{\n{field}{field}}}\n")), [2]);
-    let field = format!("        #[serde({} = \"f\")] Option<u8>,\n", FORBIDDEN[0]);
-    assert_eq!(forbidden_attributes(&format!("    A(\n{field}{field}    ),\n")), [2]);
 }

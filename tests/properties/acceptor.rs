@@ -74,7 +74,7 @@ fn an_acceptor_that_has_replied_to_a_pull_refuses_earlier_rounds() {
     let mut world = World::new();
     ask(&mut world, AcceptorRequest::Pull(Round(2), Ballot::NONE));
     assert_eq!(
-        ask(&mut world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write, None)),
+        ask(&mut world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write)),
         AcceptorReply::Refused(Round(2))
     );
 }
@@ -82,7 +82,7 @@ fn an_acceptor_that_has_replied_to_a_pull_refuses_earlier_rounds() {
 #[test]
 fn an_accept_is_a_vote_only_after_the_recovery_fence_and_until_the_next_transfer() {
     let mut world = World::new();
-    let accept = AcceptorRequest::Accept(proposer().1, AcceptReason::Write, None);
+    let accept = AcceptorRequest::Accept(proposer().1, AcceptReason::Write);
     ask(&mut world, accept.clone());
     fence(&mut world, FencePurpose::Recovery, 1);
     assert!(!has_vote(&mut world));
@@ -97,7 +97,7 @@ fn a_copy_is_a_tentative_vote_only_before_the_fence_and_until_a_later_promise() 
     let mut promised = World::new();
     let mut fenced = World::new();
     for world in [&mut promised, &mut fenced] {
-        ask(world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write, None));
+        ask(world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write));
         assert!(has_vote(world));
     }
     ask(&mut promised, AcceptorRequest::Prepare(Round(2)));

@@ -88,9 +88,9 @@ impl Poll {
 
     /// The ballot that a quorum has voted for in a successful read or Accept.
     pub(super) fn chosen_ballot(&self) -> Ballot {
-        match &self.request {
-            Some(AcceptorRequest::Accept(record, ..)) => Ballot::of(record),
-            _ => self.newest,
+        match self.request.as_ref().and_then(AcceptorRequest::as_accept) {
+            Some((record, _)) => Ballot::of(record),
+            None => self.newest,
         }
     }
 

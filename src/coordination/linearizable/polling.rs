@@ -67,7 +67,7 @@ impl<C> Proposer<'_, C> {
         let age = self.now.since(poll.began);
         // Prepares and Accepts go to all owners. Reads and pulls go to just a quorum, until they become slow.
         let asks_all =
-            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= LATE_AFTER;
+            matches!(request, AcceptorRequest::Prepare(_)) || request.as_accept().is_some() || age >= LATE_AFTER;
         let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
         let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
         let ranking = &self.machine.peers.detector.ranking;
@@ -162,12 +162,12 @@ impl<C> Proposer<'_, C> {
         match proposed {
             Proposed::Written(record, outcomes, mut evicted) => {
                 if failpoints::is_planted(PlantedBug::SendNoEvictedOutcomes) {
-                    evicted = None;
+                    evicted.clear();
                 }
                 batch.phase = Phase::Accepting;
                 batch.outcomes = outcomes;
                 // The local replica votes for its own record without being asked.
-                poll.request = Some(AcceptorRequest::Accept(record, batch.accept_reason(), evicted));
+                poll.request = Some(AcceptorRequest::accept(record, batch.accept_reason(), evicted));
             }
             Proposed::NeedsPull(local_ballot) => {
                 batch.phase = Phase::Pulling;

@@ -376,7 +376,7 @@ impl<C> Proposer<'_, C> {
     /// A deliberate bug, which tests switch on to prove that they detect stale reads. Answers the queued gets from the
     /// record of the finished batch, although that record was proposed before the gets arrived.
     fn answer_queued_gets(&mut self, poll: &Poll) {
-        let Some(AcceptorRequest::Accept(record, ..)) = &poll.request else {
+        let Some((record, _)) = poll.request.as_ref().and_then(AcceptorRequest::as_accept) else {
             return;
         };
         let mut queue = self.state().queues.remove(&poll.target.stored).unwrap_or_default();

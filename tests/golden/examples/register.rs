@@ -5,8 +5,8 @@ use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
-    AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, DedupHistoryPage,
-    DedupHistoryPull, EvictedOutcome, EvictedOutcomes, OutcomePull, PromisesRaise, PromisesRaised, RecoveredPromises,
+    AcceptReason, AcceptWithOutcomes, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest,
+    DedupHistoryPage, DedupHistoryPull, EvictedOutcome, OutcomePull, PromisesRaise, PromisesRaised, RecoveredPromises,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -32,8 +32,6 @@ pub fn examples() -> Vec<Example> {
         version: Some(7),
         replies: None,
     };
-    let outcomes = Some(Box::new(EvictedOutcomes(vec![evicted_outcome()])));
-    let with_outcome = AcceptorRequest::Accept("record".into(), AcceptReason::Write, outcomes);
     vec![
         request("if the version is 7", Delete { condition: Some(Condition::Version(7)), ..delete() }),
         request("if the value is milk", Delete { condition: Some(Condition::Value("milk".into())), ..delete() }),
@@ -45,7 +43,7 @@ pub fn examples() -> Vec<Example> {
         ),
         request(
             "an Accept with an outcome",
-            AcceptorBatch { view: View::default(), sent: WallTime(1), items: vec![item(with_outcome)] },
+            AcceptorBatch { view: View::default(), sent: WallTime(1), items: vec![item(accept_with_outcomes())] },
         ),
         reply::<AcceptorBatch>(
             "every reply",
@@ -78,6 +76,12 @@ fn evicted_outcome() -> EvictedOutcome {
     EvictedOutcome { id: [1, 2], stamp: Stamp(5), outcome: "outcome".into() }
 }
 
+fn accept_with_outcomes() -> AcceptorRequest {
+    let outcomes = vec![evicted_outcome()];
+    let accept = AcceptWithOutcomes { record: "record".into(), reason: AcceptReason::Write, outcomes };
+    AcceptorRequest::AcceptWithOutcomes(Box::new(accept))
+}
+
 fn requests() -> [AcceptorRequest; 8] {
     use AcceptorRequest::*;
     [
@@ -85,10 +89,10 @@ fn requests() -> [AcceptorRequest; 8] {
         Begin(Round(9)),
         Prepare(Round(9)),
         Pull(Round(9), Ballot(4)),
-        Accept("record".into(), AcceptReason::Write, None),
+        Accept("record".into(), AcceptReason::Write),
         Read,
         Fetch,
-        Accept("record".into(), AcceptReason::WriteBack, None),
+        Accept("record".into(), AcceptReason::WriteBack),
     ]
 }
 
@@ -110,6 +114,6 @@ fn replies() -> [AcceptorReply; 5] {
 
 #[test]
 fn every_request_and_reply_of_an_acceptor_has_an_example() {
-    super::variants::assert_all_shown(&requests());
+    super::variants::assert_all_shown(&[&requests()[..], &[accept_with_outcomes()]].concat());
     super::variants::assert_all_shown(&replies());
 }

@@ -40,7 +40,7 @@ impl Holds {
         let kind = match request {
             AcceptorRequest::Prepare(..) => Request::Prepare,
             AcceptorRequest::Pull(..) => Request::Pull,
-            AcceptorRequest::Accept(..) => Request::Accept,
+            AcceptorRequest::Accept(..) | AcceptorRequest::AcceptWithOutcomes(_) => Request::Accept,
             _ => return None,
         };
         self.0.get_mut(&(from, to, kind))
