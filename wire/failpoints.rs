@@ -472,6 +472,8 @@ planted_bugs! {
     SkipOutcomePull,
     /// An intent or an unfinished transaction record from a clock that was ahead stays until its due time.
     SkipPostdatedIntents,
+    /// A replication that is only staged, and needs a lost member, blocks the force-removal of that member.
+    RemoveByTheStagedReplication,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.

@@ -65,7 +65,7 @@ impl Ring {
         loss: DataLoss<'_>,
     ) -> Result<(), RemovalError> {
         let active = Vec::from_iter(list.active().filter(|member| member.node != node).map(candidate));
-        self.check_members(&active).map_err(|shortage| RemovalError::Needed { node, shortage })?;
+        self.check_survivors(&active).map_err(|shortage| RemovalError::Needed { node, shortage })?;
         let DataLoss::Refused { rebuilding } = loss else {
             return Ok(());
         };
@@ -180,7 +180,13 @@ mod tests {
         let (node, members, n) = (FIRST, 2, 3);
         let needed = RemovalError::Needed {
             node,
-            shortage: TooFewMembers { zone: String::new(), members, bucket: "default".to_owned(), replicas: n },
+            shortage: TooFewMembers {
+                zone: String::new(),
+                members,
+                bucket: "default".to_owned(),
+                replicas: n,
+                is_staged: false,
+            },
         };
         assert_eq!(check(&[Active, Leaving, Active, Active]), Err(needed));
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bucket::{Bucket, BucketError};
+use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use crate::layout::{Epoch, KeyspaceLayout};
@@ -17,8 +18,9 @@ use crate::ring::Ring;
 /// A keyspace that needs more members than a layout would have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{} would have {members} active members, and the bucket {bucket} needs {replicas} there: let a new node join first, or lower the replicas with `cluster set replication`{}",
+    "{} would have {members} active members, and the bucket {bucket} needs {replicas}{}: let a new node join first, or lower the replicas with `cluster set replication`{}",
     if zone.is_empty() { "the cluster".to_owned() } else { format!("the zone {zone:?}") },
+    if *is_staged { " by its staged replication" } else { "" },
     if *members == 0 { "; `cluster status` shows the names of the zones" } else { "" }
 )]
 pub struct TooFewMembers {
@@ -28,6 +30,7 @@ pub struct TooFewMembers {
     /// One of the keyspace's buckets.
     pub bucket: String,
     pub replicas: u8,
+    pub is_staged: bool,
 }
 
 impl Ring {
@@ -118,39 +121,74 @@ impl Ring {
         Ok(())
     }
 
-    /// Checks that each keyspace gets the replicas that it asks for from these members. A keyspace that has too few
-    /// replicas now may stay so, unless its replication changes.
+    /// Checks that each keyspace gets the replicas of its next replication from these members.
     pub(super) fn check_members(&self, candidates: &[Candidate]) -> Result<(), TooFewMembers> {
         let epoch = &self.layout.state().epoch;
         for bucket in self.buckets() {
-            let is_staged = epoch.staged_replication.contains_key(&bucket.keyspace());
-            let too_few = |zone: &str, replicas, members| TooFewMembers {
-                zone: zone.to_owned(),
-                members,
-                bucket: bucket.name.clone(),
-                replicas,
-            };
-            match epoch.next_replication(bucket.keyspace()) {
-                Replication::Total(n) => {
-                    let members = candidates.len();
-                    // As for a new bucket, a small cluster is assumed to grow to three members.
-                    let may_stay_short = (!is_staged || n <= N_DEFAULT) && members >= self.layout.members().len();
-                    if members < n.into() && !may_stay_short {
-                        return Err(too_few("", n, members));
-                    }
+            self.check_replicas(bucket, &epoch.next_replication(bucket.keyspace()), candidates)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the members that a force-removal leaves suffice for each keyspace's committed or staged replication.
+    /// Unstaging a replication needs Paxos, which may have no quorum until the lost member is force-removed.
+    pub(super) fn check_survivors(&self, survivors: &[Candidate]) -> Result<(), TooFewMembers> {
+        if failpoints::is_planted(PlantedBug::RemoveByTheStagedReplication) {
+            return self.check_members(survivors);
+        }
+        let epoch = &self.layout.state().epoch;
+        for bucket in self.buckets() {
+            if self.check_replicas(bucket, &epoch.next_replication(bucket.keyspace()), survivors).is_err() {
+                self.check_replicas(bucket, &epoch.replication(bucket.keyspace()), survivors)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A keyspace that has too few replicas now may stay so, unless its replication changes.
+    fn check_replicas(
+        &self,
+        bucket: &Bucket,
+        replication: &Replication,
+        candidates: &[Candidate],
+    ) -> Result<(), TooFewMembers> {
+        let epoch = &self.layout.state().epoch;
+        let is_staged = *replication != epoch.replication(bucket.keyspace());
+        let too_few = |zone: &str, replicas, members| TooFewMembers {
+            zone: zone.to_owned(),
+            members,
+            bucket: self.name_for_operators(bucket),
+            replicas,
+            is_staged,
+        };
+        match replication {
+            &Replication::Total(n) => {
+                let members = candidates.len();
+                // As for a new bucket, a small cluster is assumed to grow to three members.
+                let may_stay_short = (!is_staged || n <= N_DEFAULT) && members >= self.layout.members().len();
+                if members < n.into() && !may_stay_short {
+                    return Err(too_few("", n, members));
                 }
-                Replication::ByZone(zones) => {
-                    for (zone, replicas) in zones {
-                        let members = in_zone(candidates, &zone).len();
-                        let may_stay_short = !is_staged && members >= in_zone(&epoch.candidates, &zone).len();
-                        if members < replicas.into() && !may_stay_short {
-                            return Err(too_few(&zone, replicas, members));
-                        }
+            }
+            Replication::ByZone(zones) => {
+                for (zone, &replicas) in zones {
+                    let members = in_zone(candidates, zone).len();
+                    let may_stay_short = !is_staged && members >= in_zone(&epoch.candidates, zone).len();
+                    if members < replicas.into() && !may_stay_short {
+                        return Err(too_few(zone, replicas, members));
                     }
                 }
             }
         }
         Ok(())
+    }
+
+    /// Names a bucket's keyspace by a bucket that an operator has created, if the keyspace has one.
+    fn name_for_operators(&self, bucket: &Bucket) -> String {
+        match self.buckets_in(bucket.keyspace()).find(|other| !other.is_derived()) {
+            Some(created) => created.name.clone(),
+            None => bucket.name.clone(),
+        }
     }
 
     /// The changed keyspaces of the next epoch, with the `staged` replications. `successors` maps each replaced node to

@@ -22,3 +22,8 @@ fn the_owners_that_stay_when_n_falls_have_every_acknowledged_write() {
 fn a_write_needs_a_majority_of_the_new_owners_while_n_rises() {
     assert_clean(replication::growth_needs_the_larger_quorum);
 }
+
+#[test]
+fn a_staged_replication_does_not_block_the_force_removal_of_a_lost_member() {
+    assert_clean(replication::member_is_lost_while_a_growth_is_staged);
+}

@@ -107,14 +107,25 @@ fn a_level_returns_to_its_number_after_a_detour_through_fewer_replicas() {
 #[test]
 fn a_plan_needs_enough_members_in_each_zone() {
     let plan = |replication, zones: &[&str]| staged(&ring(4), replication).plan(&list(zones));
-    let shortage = |zone: &str, members, replicas| {
+    let shortage = |zone: &str, members, replicas, is_staged| {
         let (zone, bucket) = (zone.to_owned(), "default".to_owned());
-        Err(PlanError::TooFewMembers(TooFewMembers { zone, members, bucket, replicas }))
+        Err(PlanError::TooFewMembers(TooFewMembers { zone, members, bucket, replicas, is_staged }))
     };
-    assert_eq!(plan("5", &[""; 4]), shortage("", 4, 5));
-    assert_eq!(plan("a=3,b=2", &["a", "a", "a", "b"]), shortage("b", 1, 2));
+    assert_eq!(plan("5", &[""; 4]), shortage("", 4, 5, true));
+    assert_eq!(plan("a=3,b=2", &["a", "a", "a", "b"]), shortage("b", 1, 2, true));
     let by_zone = changed(&ring(4), "a=2,b=2", &["a", "a", "b", "b"]);
-    assert_eq!(by_zone.plan(&list(&["a", "a", "a", "b"])), shortage("b", 1, 2));
+    assert_eq!(by_zone.plan(&list(&["a", "a", "a", "b"])), shortage("b", 1, 2, false));
+}
+
+#[test]
+fn a_force_removal_needs_enough_members_for_the_committed_or_the_staged_replication() {
+    let members = list(&[""; 4]);
+    let remove = |ring: &Ring| ring.check_plain_removal(&members, NodeId(1), &[]).map_err(|error| error.to_string());
+    assert_eq!(remove(&staged(&ring(4), "4")), Ok(()));
+    let four = changed(&ring(4), "4", &[""; 4]);
+    assert_eq!(remove(&staged(&four, "3")), Ok(()));
+    assert!(remove(&four).unwrap_err().contains("needs 4"));
+    assert!(remove(&staged(&four, "5")).unwrap_err().contains("needs 4"));
 }
 
 #[test]

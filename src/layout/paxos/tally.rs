@@ -43,8 +43,9 @@ pub(super) enum Outcome {
 /// Too few voters are available for Paxos.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{available} of {members} members can vote, and {required} have to{}: start the others, or force-remove all permanently lost members with `cluster commit --without`",
-    causes(silent, rejected)
+    "{available} of {members} members can vote, and {required} have to{}: start the others, or force-remove all permanently lost members with {}",
+    causes(silent, rejected),
+    if *is_majority_up { "`cluster replace --lost` or `cluster remove`" } else { "`cluster commit --without`" }
 )]
 pub struct VotersMissing {
     /// The number of voters that have to agree: a majority, or all voters if too many votes are lost.
@@ -53,6 +54,8 @@ pub struct VotersMissing {
     pub members: usize,
     /// The number of voters that have agreed, have promised a newer ballot, or may still reply.
     pub available: usize,
+    /// Whether most voters are neither silent nor force-removed. `commit --without` is refused then.
+    pub is_majority_up: bool,
     /// The voters that have not replied.
     pub silent: Vec<NodeId>,
     /// The voters that may not vote, with their reasons.
@@ -136,10 +139,12 @@ impl Group {
     }
 
     fn missing(&self, required: usize, available: usize) -> VotersMissing {
+        let up = self.count(|reply| !matches!(reply, Reply::Silent | Reply::Lost));
         let mut missing = VotersMissing {
             required,
             members: self.replies.len(),
             available,
+            is_majority_up: up > self.replies.len() / 2,
             silent: Vec::new(),
             rejected: Vec::new(),
         };

@@ -156,6 +156,35 @@ pub fn data_centre_is_lost(seed: u64) -> Simulation {
     simulation(seed, "a data centre is lost").joining(3).may_lose(DC2).client("operator", operator)
 }
 
+/// Four replicas are staged when node 1 loses its Paxos vote and node 3 is lost. Until node 3 is force-removed, no quorum
+/// can unstage the replication.
+pub fn member_is_lost_while_a_growth_is_staged(seed: u64) -> Simulation {
+    let operator = async |cluster: Cluster| -> ClientResult {
+        let client = upgraded(&cluster, &[2]).await;
+        cluster.until(secs(3)).await;
+        client.create_bucket(carts()).await?;
+        rewrite(&cluster, &client, "before").await?;
+        client.change_member(MemberChange { node: NodeId(4), state: MemberState::Active }).await?;
+        stage(&client, "default", "4").await?;
+        cluster.until(secs(25)).await;
+        cluster.crash(&[3]);
+        cluster.sleep(secs(15)).await;
+        stage(&client, "default", "3").await.err().ok_or("Paxos has had a quorum")?;
+        client.change_member(MemberChange { node: NodeId(3), state: MemberState::Removed }).await?;
+        client.commit_layout().await.err().ok_or("three members have got four replicas")?;
+        stage(&client, "default", "3").await?;
+        let epoch = client.commit_layout().await?.epoch;
+        until_phase(&cluster, &client, epoch, Phase::Stable).await?;
+        Ok(expect_all(&cluster, &client, "carts", "before").await?)
+    };
+    simulation(seed, "a member is lost while a growth is staged")
+        .joining(1)
+        .may_lose([3])
+        .at(secs(12), Fault::Wipe(1))
+        .at(secs(13), Fault::Restart(vec![1]))
+        .client("operator", operator)
+}
+
 /// Nodes 1 and 2 miss writes with three of five replicas, and then are a quorum of the three that stay.
 pub fn shrink_beside_stale_owners(seed: u64) -> Simulation {
     let operator = async |cluster: Cluster| -> ClientResult {

@@ -48,6 +48,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::ForgetFormerHolders, In(cases::large_clusters::gc_beside_a_node_that_is_down)),
     (PlantedBug::ShrinkWithoutATransfer, In(cases::replication::shrink_beside_stale_owners)),
     (PlantedBug::KeepQuorumAcrossReplicationChange, In(cases::replication::growth_needs_the_larger_quorum)),
+    (PlantedBug::RemoveByTheStagedReplication, In(cases::replication::member_is_lost_while_a_growth_is_staged)),
     (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
     (PlantedBug::PrepareBeforeBegin, In(cases::transactions::executions)),
     (PlantedBug::CheckWithoutAnIntent, In(cases::transactions::executions)),

@@ -118,7 +118,7 @@ fn a_missing_paxos_quorum_is_an_error_that_lists_the_unavailable_voters() {
     assert_eq!(missing.silent, [NodeId(2)]);
     assert_eq!(
         missing.to_string(),
-        "1 of 3 members can vote, and 2 have to; no reply from node-2; node-3 can't vote: its store is new: start the others, or force-remove all permanently lost members with `cluster commit --without`"
+        "1 of 3 members can vote, and 2 have to; no reply from node-2; node-3 can't vote: its store is new: start the others, or force-remove all permanently lost members with `cluster replace --lost` or `cluster remove`"
     );
 }
 
@@ -182,6 +182,15 @@ fn the_refusal_of_a_duplicate_does_not_undo_a_promise() {
     proposal.on_promise(NodeId(1), preempted(ballot(2, 1)));
     proposal.on_promise(NodeId(2), promise(None));
     assert!(matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _)));
+}
+
+#[test]
+fn a_minority_is_advised_to_commit_without_the_lost_members() {
+    let mut proposal = preparing();
+    let request = Request::Prepare(proposal.ballot());
+    proposal.on_silence(NodeId(2), &request);
+    proposal.on_silence(NodeId(3), &request);
+    assert!(matches!(proposal.step(), ProposalStep::Missing(missing) if missing.to_string().ends_with("--without`")));
 }
 
 fn forgetful() -> Result<Promise<char>, Refused> {
