@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::Message;
-use cartwheel::message::client::{ClientReply, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned};
+use cartwheel::message::client::{
+    ClientReply, ErrorKind, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned,
+};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::{Caller, Gateway};
@@ -99,9 +102,31 @@ impl<'a> Session<'a> {
         if (self.has_left)() { Err(cartwheel_actors::KeyError::ClientLeft.into()) } else { Ok(()) }
     }
 
-    /// Sends a read, or a command with a request id.
+    /// Sends a read.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
         Hold::run(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await).await
+    }
+
+    /// Sends a change of the metadata, which must have a request id.
+    pub async fn command<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
+        let hold = Hold::begin();
+        let mut is_in_doubt = false;
+        let error = loop {
+            match self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await {
+                Ok(reply) => return Ok(reply),
+                Err(error) if hold.outlasts(&error) => is_in_doubt |= error.leaves_the_outcome_open(),
+                Err(error) => break error,
+            }
+            hold.pause().await;
+        };
+        if !is_in_doubt || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
+            return Err(error);
+        }
+        match error.kind() {
+            // Metadata that conflicts with the change has taken the revision of each earlier attempt.
+            ErrorKind::Conflict | ErrorKind::FixRequest => Err(error),
+            _ => Err(in_doubt(&error)),
+        }
     }
 
     /// A page of a scan that lacks no key.

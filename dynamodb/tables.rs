@@ -30,7 +30,7 @@ pub async fn create(
     request: u64,
 ) -> Result<Option<Table>, Error> {
     schema.number_new_indexes();
-    match session.ask(&BucketCreate { bucket: Bucket::of_table(name.to_owned(), schema), request }).await {
+    match session.command(&BucketCreate { bucket: Bucket::of_table(name.to_owned(), schema), request }).await {
         Ok(created) => Ok(table_of(&created.bucket)),
         Err(RequestError::BucketExists { .. }) => Ok(None),
         Err(RequestError::BadBucket { cause }) => Err(Error::new(ErrorName::LimitExceeded, cause)),
@@ -86,7 +86,7 @@ pub async fn delete(session: &Session<'_>, table: &Table, request: u64) -> Resul
 }
 
 async fn edit(session: &Session<'_>, table: &Table, change: BucketEdit, request: u64) -> Result<(), RequestError> {
-    session.ask(&BucketChange { name: table.name.clone(), id: Some(BucketId(table.id)), change, request }).await?;
+    session.command(&BucketChange { name: table.name.clone(), id: Some(BucketId(table.id)), change, request }).await?;
     Ok(())
 }
 

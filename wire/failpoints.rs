@@ -472,6 +472,10 @@ planted_bugs! {
     SkipOutcomePull,
     /// An intent or an unfinished transaction record from a clock that was ahead stays until its due time.
     SkipPostdatedIntents,
+    /// A change of the layout or the metadata is reported as refused, although members may have voted for it.
+    RefuseAnUndecidedChange,
+    /// A commit that only changes zones is acknowledged, although Paxos has chosen another proposal.
+    CompareEpochsWithoutZones,
     /// A replication that is only staged, and needs a lost member, blocks the force-removal of that member.
     RemoveByTheStagedReplication,
     /// A transaction commits whichever `Begin` has made its record pending.

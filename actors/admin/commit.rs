@@ -16,7 +16,7 @@ use cartwheel::ring::Ring;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 
-use super::layout::refused;
+use super::layout::{refused, undecided};
 use super::metadata::MetadataAdmin;
 use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
@@ -79,7 +79,7 @@ impl LayoutAdmin {
             self.propose_through_a_member(ring, next).await?
         };
         let state = ring.layout().state().next(epoch.clone());
-        flatten(self.node, self.ring_actor.send(Follow(state)).await)?;
+        flatten(self.node, self.ring_actor.send(Follow(state)).await).map_err(undecided)?;
         Ok(epoch)
     }
 
@@ -121,7 +121,7 @@ impl LayoutAdmin {
         };
         let (epoch, ballot) = proposer.propose(next, &voters).await?;
         let chosen = FollowChosen(ring.layout().state().next(epoch.clone()), ballot);
-        flatten(self.node, self.ring_actor.send(chosen).await)?;
+        flatten(self.node, self.ring_actor.send(chosen).await).map_err(undecided)?;
         Ok(epoch)
     }
 
@@ -132,15 +132,19 @@ impl LayoutAdmin {
         let new = next.members.iter().filter(|new| !ring.is_in_epoch(new.node));
         let members = members.chain(new).filter(|member| ring.may_propose(member.node, next));
         let is_lost = |node| next.lineage.has_lost(node) || gossip.list().is_lost(node);
+        let mut may_be_proposed = false;
         for member in members.filter(|member| !is_lost(member.node)) {
             let epoch = next.clone();
             let proposed = LayoutPropose { epoch };
             let proposed = self.peers.call_within(member.node, proposed, PROPOSAL_TIMEOUT);
             match proposed.await {
                 Ok(epoch) => return Ok(epoch),
+                // This member may refuse the layout because the silent member has had it chosen.
+                Err(CallError::Refused(error)) if may_be_proposed => return Err(undecided(error)),
                 Err(CallError::Refused(error)) => return Err(error),
                 Err(error) => tracing::debug!(%error, "a member could not propose a layout"),
             }
+            may_be_proposed = true;
         }
         let cause = "no member replies: commit again once one is up".to_owned();
         Err(RequestError::LayoutUndecided { cause })

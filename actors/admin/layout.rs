@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use actix::Addr;
 use cartwheel::auth::{Authority, Principal};
 use cartwheel::cluster::{Reports, check_quorum_warnings};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
@@ -240,6 +241,17 @@ impl LayoutAdmin {
 pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
     let cause = error.to_string();
     RequestError::LayoutRefused { cause }
+}
+
+/// The error for a change that members may have voted for. A refusal would promise that the change never takes effect.
+pub(super) fn undecided(error: RequestError) -> RequestError {
+    if error.leaves_the_outcome_open() || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
+        return error;
+    }
+    match error {
+        RequestError::LayoutRefused { cause } => RequestError::LayoutUndecided { cause },
+        error => RequestError::LayoutUndecided { cause: error.to_string() },
+    }
 }
 
 fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> ClusterMember {

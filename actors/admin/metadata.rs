@@ -20,8 +20,9 @@ use cartwheel::time::Moment;
 use futures::future::{join, join_all};
 
 use super::LayoutAdmin;
+use super::layout::undecided;
 use crate::bridge::Envelope;
-use crate::bridge::{CallError, Router};
+use crate::bridge::Router;
 use crate::cluster::{LayoutSource, VOTE_TIMEOUT, push_layout};
 
 /// The timeout for pushing a new bucket to a node. A node that misses the push fetches the bucket later.
@@ -166,10 +167,14 @@ impl MetadataAdmin {
             self.revise(wait, |ring| ring.with_staged_replication(bucket, replication)).await?;
             return Ok(self.layouts.describe());
         }
-        let clears = change == StagedChange::Clear;
-        let described = self.layouts.clone().stage_or_remove(change, wait).await?;
+        if change != StagedChange::Clear {
+            return self.layouts.stage_or_remove(change, wait).await;
+        }
+        // This node may have missed a staged replication. The member list is cleared without a majority too.
+        let (described, _) = join(self.layouts.clone().stage_or_remove(change, wait), self.source.ask_all()).await;
+        let described = described?;
         // Only a staged replication needs a majority to be dropped.
-        if clears && self.layouts.ring.read().without_staged_replication().is_some() {
+        if self.layouts.ring.read().without_staged_replication().is_some() {
             self.revise(wait, |ring| Ok(ring.without_staged_replication())).await?;
             return Ok(self.layouts.describe());
         }
@@ -185,7 +190,7 @@ impl MetadataAdmin {
         self.refresh("job settings").await?;
         self.revise(wait, |ring| ring.with_command(command, || ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
-        jobs.map_err(CallError::into_refusal)
+        jobs.map_err(|error| undecided(error.into_refusal()))
     }
 
     async fn upgrade(self, wait: Duration) -> Result<ClusterDescription, RequestError> {
@@ -251,41 +256,39 @@ impl MetadataAdmin {
     }
 
     /// Proposes the layouts that `next` returns, until `next` returns `None`.
+    ///
+    /// Any later proposer may complete a failed proposal. So every error leaves the outcome unknown, until another
+    /// layout has taken that proposal's revision.
     pub(super) async fn decide(
         &self,
         deadlines: Deadlines,
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Arc<Ring>, RequestError> {
-        // A second check of one revision could refuse a proposal that is about to be chosen.
-        let mut saved_by_all = None;
+        let mut proposed_after = None;
         loop {
             let ring = self.layouts.ring.current();
-            let Some(next) = next(&ring)? else {
+            let revision = ring.layout().state().epoch.revision();
+            let is_proposed = proposed_after == Some(revision);
+            let refusal = |error| if is_proposed { undecided(error) } else { error };
+            let Some(next) = next(&ring).map_err(refusal)? else {
                 return Ok(ring);
             };
-            self.layouts.authorize(&ring)?;
+            self.layouts.authorize(&ring).map_err(refusal)?;
             let next = ring.with_transaction_buckets(next, &mut *self.layouts.entropy.fork());
             let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
                 Ok(next) => next,
                 // The clocks may be measured in a moment.
                 Err(error) => {
-                    self.pause_or_fail(error, deadlines).await?;
+                    self.pause_or_fail(refusal(error), deadlines).await?;
                     continue;
                 }
             };
-            if let Some(number) = ring.reused_database(&next)
-                && saved_by_all != Some(next.after)
-            {
+            if !is_proposed && let Some(number) = ring.reused_database(&next) {
                 self.retire_database(&ring, number).await?;
-                saved_by_all = Some(next.after);
             }
-            match self.layouts.agree(&ring, &next, deadlines.vote).await {
-                Ok(_) => {}
-                // A member may refuse this attempt because an earlier attempt was chosen.
-                Err(RequestError::LayoutRefused { cause }) => {
-                    self.pause_or_fail(RequestError::LayoutUndecided { cause }, deadlines).await?;
-                }
-                Err(error) => self.pause_or_fail(error, deadlines).await?,
+            proposed_after = Some(revision);
+            if let Err(error) = self.layouts.agree(&ring, &next, deadlines.vote).await {
+                self.pause_or_fail(undecided(error), deadlines).await?;
             }
         }
     }

@@ -4,8 +4,17 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::Error;
 
-/// Advice on a failed read or admin request.
-pub fn on(error: &Error) -> Option<String> {
+/// Advice on a failed read or admin request. Only a request that changes something can have an unknown outcome.
+pub fn on_request(error: &Error) -> Option<String> {
+    let mut advice = Vec::from_iter(on(error));
+    if error.outcome_is_unknown() {
+        advice.push("The change may have been applied, or may still take effect.".to_owned());
+    }
+    (!advice.is_empty()).then(|| advice.join(" "))
+}
+
+/// Advice on the cause of a failure.
+fn on(error: &Error) -> Option<String> {
     let advice = match error {
         _ if error.is_tls() => {
             "Check that the node has TLS, that the files of --tls are this cluster's and have not expired, and that \
@@ -192,6 +201,15 @@ mod tests {
         let write = on_write(&unreachable).unwrap();
         assert!(write.contains("cartwheel status"), "{write}");
         assert!(write.contains("may have been applied"), "{write}");
+    }
+
+    #[test]
+    fn a_command_that_is_refused_after_a_lost_reply_may_have_been_applied() {
+        let refusal = RequestError::LayoutRefused { cause: "no majority".to_owned() };
+        assert_eq!(on_request(&refused(refusal.clone())), None);
+        let mut attempts = refused(refusal.clone()).attempts().to_vec();
+        attempts.insert(0, Attempt { cause: AttemptError::NoReply, in_doubt: true, ..attempts[0].clone() });
+        assert!(on_request(&Error::Refused { refusal, attempts }).unwrap().contains("may have been applied"));
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub enum Failure {
         "no node would accept the new certificate ({0}), so nothing was written: the CA's name may repeat a part, such as DC, or the CA may have constraints. Sign with openssl, as in docs/SECURITY.md"
     )]
     Unverifiable(cartwheel_client::rustls::Error),
-    /// A request that changes nothing failed.
+    /// A read or an admin request failed.
     #[error("{0}")]
     Request(#[from] cartwheel_client::Error),
     /// A write failed, or its outcome is unknown.
@@ -150,7 +150,7 @@ impl Failure {
 
     fn advice(&self) -> Option<String> {
         match self {
-            Self::Request(error) => advice::on(error),
+            Self::Request(error) => advice::on_request(error),
             Self::Write(error) => advice::on_write(error),
             Self::DuringRebuild { failure, advice, .. } => {
                 // The advice on a write says whether the write may have been applied.

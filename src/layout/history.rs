@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Epoch;
 use super::claim::Candidate;
+use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::KeyspaceReplication;
 use crate::layout::{EpochRecord, MemberEvent};
 use crate::limits::EPOCHS_KEPT_MAX;
@@ -45,8 +46,11 @@ impl Epoch {
         self.history.iter().any(|record| record.events == [MemberEvent::Cancelled { epoch }])
     }
 
-    /// Whether two epochs have the same members and owners. Their histories may differ.
+    /// Whether two epochs have the same members, zones, capacities and owners. Their histories may differ.
     pub fn is_like(&self, other: &Self) -> bool {
+        if self.candidates != other.candidates && !failpoints::is_planted(PlantedBug::CompareEpochsWithoutZones) {
+            return false;
+        }
         let has_same_lists = self.owners == other.owners && self.fallbacks == other.fallbacks;
         self.members == other.members && has_same_lists && self.keyspaces == other.keyspaces
     }

@@ -126,3 +126,23 @@ fn a_put_wins_over_an_earlier_one_with_a_stamp_from_the_future() {
 fn a_put_is_stamped_later_than_a_context_from_the_future() {
     holds(cases::wrong_stamps::future_stamp_in_context);
 }
+
+#[test]
+fn an_activation_that_a_member_has_voted_for_is_not_reported_as_refused() {
+    holds(cases::undecided_changes::activation);
+}
+
+#[test]
+fn a_table_deletion_that_a_member_has_voted_for_is_not_reported_as_refused() {
+    holds(cases::undecided_changes::table_deletion);
+}
+
+#[test]
+fn a_commit_that_a_silent_member_has_proposed_is_not_reported_as_refused() {
+    holds(cases::undecided_changes::commit_through_a_member);
+}
+
+#[test]
+fn a_commit_of_zones_that_another_proposal_has_displaced_is_not_acknowledged() {
+    holds(cases::undecided_changes::commit_of_zones);
+}

@@ -48,6 +48,7 @@ pub mod single_nodes;
 pub mod slow_exchanges;
 pub mod transactions;
 pub mod truncations;
+pub mod undecided_changes;
 pub mod unsynced_answers;
 pub mod wrong_stamps;
 pub mod zones;
