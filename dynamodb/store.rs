@@ -82,6 +82,10 @@ impl Store for ClusterStore<'_> {
         tables::delete(&self.session, table, self.invocation.command()).await.map_err(translated)
     }
 
+    fn has_changed_a_table(&self) -> bool {
+        self.session.gateway.ring().has_applied(self.invocation.command())
+    }
+
     async fn size(&self, table: &Table) -> TableSize {
         let gateway = self.session.gateway;
         let (items, bytes) =

@@ -34,8 +34,12 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     let Some(table) = store.create_table(name, schema).await? else {
         return Err(Error::new(ErrorName::ResourceInUse, format!("Table already exists: {name}")));
     };
-    if !tags.is_empty() {
-        tags::attach(store, &table, &tags).await?;
+    if !tags.is_empty()
+        && let Err(error) = tags::attach(store, &table, &tags).await
+    {
+        // Any other error would say that no table was created. An SDK retries this one, and so adds the tags.
+        let message = format!("The table {name} was created, but may lack its tags: {}", error.message);
+        return Err(Error::new(ErrorName::InternalServerError, message));
     }
     Ok(reply_with("TableDescription", &describe(store, &table, TableSize::default())))
 }

@@ -31,7 +31,7 @@ pub struct MemoryStore {
     tables: RefCell<BTreeMap<String, Stored>>,
     tokens: RefCell<BTreeMap<String, Writes>>,
     last_id: Cell<u32>,
-    /// The errors of the next gets and writes of items, from the last to the first.
+    /// The errors of the next gets and writes of items or tags, from the last to the first.
     pub failures: RefCell<Vec<ErrorName>>,
 }
 
@@ -88,10 +88,15 @@ impl MemoryStore {
         Arc::new(schema)
     }
 
-    fn item(&self, table: &Table, key: &Item) -> Result<Option<Item>, Error> {
-        if let Some(name) = self.failures.borrow_mut().pop() {
-            return Err(Error::new(name, "A planned failure"));
+    fn fail_as_planned(&self) -> Result<(), Error> {
+        match self.failures.borrow_mut().pop() {
+            Some(name) => Err(Error::new(name, "A planned failure")),
+            None => Ok(()),
         }
+    }
+
+    fn item(&self, table: &Table, key: &Item) -> Result<Option<Item>, Error> {
+        self.fail_as_planned()?;
         if !has_key(key, &table.schema.key) {
             return Err(broken("key"));
         }
@@ -165,6 +170,10 @@ impl Store for MemoryStore {
         Ok(())
     }
 
+    fn has_changed_a_table(&self) -> bool {
+        false
+    }
+
     async fn size(&self, table: &Table) -> TableSize {
         let measure = |stored: &mut Stored| TableSize {
             items: stored.items.len() as u64,
@@ -174,6 +183,7 @@ impl Store for MemoryStore {
     }
 
     async fn tags(&self, table: &Table) -> Result<Tags, Error> {
+        self.fail_as_planned()?;
         self.with(table, |stored| stored.tags.clone())
     }
 

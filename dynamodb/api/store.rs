@@ -113,6 +113,9 @@ pub trait Store {
 
     async fn delete_table(&self, table: &Table) -> Result<(), Error>;
 
+    /// Whether an earlier attempt of this call has changed a table, as far as this node knows.
+    fn has_changed_a_table(&self) -> bool;
+
     /// An estimate.
     async fn size(&self, table: &Table) -> TableSize;
 

@@ -21,7 +21,18 @@ pub async fn describe(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, 
 }
 
 pub async fn delete(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error> {
-    let table = table_of(store, request, Access::Admin).await?;
+    let name = table_names::of_table(request)?;
+    // A first attempt has deleted the schema and the caller's role, and the name may have another table by now.
+    let reply_to_retry = || Ok(reply_with("TableDescription", &json!({"TableName": name, "TableStatus": "DELETING"})));
+    if store.has_changed_a_table() {
+        return reply_to_retry();
+    }
+    let found = table_names::find(store, name, Access::Admin).await;
+    // The lookup may have brought the news of that attempt.
+    if store.has_changed_a_table() {
+        return reply_to_retry();
+    }
+    let table = found?;
     if table.schema.is_protected {
         return Err(Error::invalid(
             "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection \

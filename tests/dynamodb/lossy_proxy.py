@@ -1,4 +1,4 @@
-"""An HTTP proxy that passes every request on, and closes the connection in place of every tenth reply."""
+"""An HTTP proxy that passes every request on, and closes the connection in place of some replies."""
 
 import contextlib
 import http.client
@@ -15,11 +15,12 @@ LOSSES_PER_CALL_MAX = 2
 class LossyProxy(ThreadingHTTPServer):
     """Runs inside a `with` block. The attempts of a call go to different nodes."""
 
-    def __init__(self, urls, strips_invocation_id=False):
+    def __init__(self, urls, strips_invocation_id=False, loses_every=10):
         super().__init__(("127.0.0.1", 0), Relay)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.nodes = [urlsplit(url).netloc for url in urls]
         self.strips_invocation_id = strips_invocation_id
+        self.loses_every = loses_every
         self.losses = Counter()
         self.replies = 0
         self.lock = threading.Lock()
@@ -38,7 +39,7 @@ class LossyProxy(ThreadingHTTPServer):
     def loses_reply(self, call):
         with self.lock:
             self.replies += 1
-            if self.replies % 10 != 0 or self.losses[call] == LOSSES_PER_CALL_MAX:
+            if self.replies % self.loses_every != 0 or self.losses[call] == LOSSES_PER_CALL_MAX:
                 return False
             self.losses[call] += 1
             return True

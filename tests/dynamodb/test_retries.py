@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from lossy_proxy import LossyProxy
-from sdk import connect, error_of, get, increment, item, scan, url_of
+from sdk import connect, create_table, error_of, get, increment, item, scan, url_of
 
 WRITERS = 4
 
@@ -64,6 +64,18 @@ def test_a_transaction_is_applied_once(urls, client, table):
 
     write_through(LossyProxy(urls), 10 * WRITERS, transact)
     assert [one["hits"] for one in scan(client, table)] == [{"N": "10"}] * 2 * WRITERS
+
+
+def test_the_retries_of_create_table_and_delete_table_succeed(urls, client):
+    tags = [{"Key": "team", "Value": "shop"}]
+    with LossyProxy(urls, loses_every=1) as proxy:
+        lossy = connect(proxy.url)
+        name = create_table(lossy, Tags=tags)
+        arn = client.describe_table(TableName=name)["Table"]["TableArn"]
+        assert client.list_tags_of_resource(ResourceArn=arn)["Tags"] == tags
+        assert lossy.delete_table(TableName=name)["TableDescription"]["TableStatus"] == "DELETING"
+        assert error_of(lambda: lossy.delete_table(TableName=name)) == "ResourceNotFoundException"
+    assert len(proxy.losses) == 3
 
 
 def test_without_the_invocation_id_a_counter_counts_each_lost_reply(urls, client, table):

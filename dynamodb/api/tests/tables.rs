@@ -161,3 +161,17 @@ fn throttled_items_of_a_batch_are_unprocessed_unless_all_are() {
         assert_refused(call(&[ErrorName::InternalServerError, ErrorName::Throttling]), "InternalServerError");
     }
 }
+
+#[test]
+fn a_table_whose_tags_are_refused_is_not_reported_as_refused() {
+    let fixture = Fixture::new();
+    fixture.0.failures.replace(vec![ErrorName::LimitExceeded]);
+    let table = json!({
+        "TableName": "tagged",
+        "AttributeDefinitions": definitions(&["p"]),
+        "KeySchema": index("", &["p"])["KeySchema"],
+        "BillingMode": "PAY_PER_REQUEST",
+        "Tags": [{"Key": "team", "Value": "shop"}],
+    });
+    assert_refused(fixture.call("CreateTable", table), "InternalServerError");
+}
