@@ -69,7 +69,7 @@ impl Port {
     fn probe(&self, head: &Parts) -> Response {
         let (status, text) = if head.uri.path() != "/" || !matches!(head.method, Method::GET | Method::HEAD) {
             (StatusCode::NOT_FOUND, "this is the DynamoDB API: give an SDK this endpoint without a path".to_owned())
-        } else if let Err(error) = self.gateway.check_ready() {
+        } else if let Err(error) = self.gateway.check_ready_for_tables() {
             (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
         } else {
             (StatusCode::OK, "healthy: the DynamoDB API of Cartwheel".to_owned())

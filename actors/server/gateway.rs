@@ -12,6 +12,7 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::health::reaches_tables;
 use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
 use cartwheel::listing::{cursor_at, hash_after};
@@ -394,6 +395,17 @@ impl Gateway {
     pub fn check_ready(&self) -> Result<(), RequestError> {
         check_ready(&self.services)
             .map_err(|cause| RequestError::NotServing { node: self.node(), cause: cause.to_owned() })
+    }
+
+    /// As [`Self::check_ready`], and also fails if this node reaches no quorum for any item of a DynamoDB table.
+    pub fn check_ready_for_tables(&self) -> Result<(), RequestError> {
+        self.check_ready()?;
+        let is_up = |node| node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up());
+        if reaches_tables(&self.ring(), is_up) {
+            return Ok(());
+        }
+        let cause = "it reaches a quorum for no item: see `cartwheel health`".to_owned();
+        Err(RequestError::NotServing { node: self.node(), cause })
     }
 }
 

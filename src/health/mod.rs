@@ -22,7 +22,7 @@ use quorums::{Quorums, Serving};
 
 pub use cause::Cause;
 pub use observations::Observations;
-pub use readiness::Readiness;
+pub use readiness::{Readiness, reaches_tables};
 pub use settings::shared_settings;
 pub use stop::{StopVerdict, needed_nodes};
 

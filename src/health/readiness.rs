@@ -5,6 +5,9 @@ use std::time::Duration;
 use super::diagnosis::BLOCKED_MS;
 use crate::failure::Sickness;
 use crate::message::client::TlsStatus;
+use crate::node::NodeId;
+use crate::ring::Ring;
+use crate::table_buckets::TABLES_BUCKET;
 
 /// The facts about a node that decide its readiness.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,6 +75,22 @@ impl Readiness {
         }
         Ok(())
     }
+}
+
+/// Whether a node reaches a majority of the owners of any slice of the DynamoDB tables; true if there is no table. All
+/// tables are linearizable, so any other node can serve no item.
+pub fn reaches_tables(ring: &Ring, is_up: impl Fn(NodeId) -> bool) -> bool {
+    let Ok(tables) = ring.bucket(TABLES_BUCKET) else {
+        return true;
+    };
+    for slice in ring.slices().filter(|slice| slice.keyspace == tables.keyspace()) {
+        let placement = ring.placement(slice);
+        let up = placement.readers().iter().filter(|owner| is_up(**owner)).count();
+        if up > placement.readers().len() / 2 {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]

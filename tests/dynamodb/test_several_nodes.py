@@ -1,6 +1,8 @@
 """What a client of one node sees of the others."""
 
 import threading
+import urllib.error
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from cartwheel_client.testing import LocalCluster
@@ -84,6 +86,23 @@ def test_the_crash_of_a_node_causes_no_error_at_the_others(tmp_path):
         for client in clients:
             assert scan(client, table, FilterExpression="attribute_exists(color)") == expected
             assert scan(client, table, IndexName="by-color") == expected
+
+
+def probe(cluster, node):
+    try:
+        with urllib.request.urlopen(url_of(cluster, node), timeout=30) as response:
+            return response.status
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code
+
+
+def test_a_node_that_is_cut_off_fails_the_probe_of_a_load_balancer(tmp_path):
+    with LocalCluster(tmp_path, cuttable=True, settings=SMALL_CLUSTER) as cluster:
+        create_table(connect(url_of(cluster, 1)))
+        with cluster.cut(1):
+            eventually(lambda: [probe(cluster, node) for node in (1, 2, 3)] == [503, 200, 200], 60)
+        eventually(lambda: probe(cluster, 1) == 200, 60)
 
 
 def test_a_table_takes_writes_at_another_node_as_soon_as_it_is_created(cluster):
