@@ -161,7 +161,10 @@ impl FaultInjector {
             Fault::CopyAllDisks => self.copy_all_disks(now),
             Fault::RollBackAll => self.roll_back_all(sim),
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),
-            Fault::FreeSpace(node, per_cent) => self.disk(*node).store.leave_free(*per_cent),
+            Fault::FreeSpace(node, per_cent) => {
+                self.disk(*node).store.leave_free(*per_cent);
+                self.history.borrow_mut().note_free_space(*node, *per_cent, sim.elapsed());
+            }
             Fault::StartDuplicate(node) => self.start_duplicate(sim, *node),
             Fault::Stop(node) => self.stop(*node),
             Fault::Fail(node, operation) => self.disk(*node).fail_next(*operation),

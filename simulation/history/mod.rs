@@ -76,6 +76,8 @@ pub struct History {
     pub(crate) item_writes: Vec<ItemWrite>,
     /// The DynamoDB tables whose creation was acknowledged, and which no operator deletes.
     pub(crate) lasting_tables: BTreeSet<&'static str>,
+    /// Until when the disk of each node was last full.
+    pub full_disks: BTreeMap<u64, Duration>,
     /// The keys of the workloads of transactions, queries and DynamoDB tables.
     pub partitioned_keys: BTreeSet<BucketKey>,
     /// The keys of the typed workload.
@@ -170,6 +172,22 @@ pub struct History {
 }
 
 impl History {
+    /// Notes that a node's disk has so many per cent of its reserve free from now on.
+    pub(crate) fn note_free_space(&mut self, node: u64, per_cent: u64, now: Duration) {
+        if per_cent < 100 {
+            self.full_disks.insert(node, NEVER);
+        } else if let Some(until) = self.full_disks.get_mut(&node) {
+            *until = now.min(*until);
+        }
+    }
+
+    /// Whether a node may have refused a write for a full disk at or after this time.
+    pub(crate) fn had_a_full_disk_since(&self, since: Duration) -> bool {
+        /// A node polls its free space, and may be paused meanwhile.
+        const DETECTION: Duration = Duration::from_secs(5);
+        self.full_disks.values().any(|until| until.saturating_add(DETECTION) >= since)
+    }
+
     /// Notes that something happened that must happen sometimes.
     pub fn happened(&mut self, what: &'static str) {
         *self.happened.entry(what).or_default() += 1;

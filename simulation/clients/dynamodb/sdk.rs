@@ -131,7 +131,8 @@ impl<'a> Sdk<'a> {
                 // The other indexes of this table are as old as the table.
                 "ValidationException" if table == GOODS && request["IndexName"] != "by-shape" => false,
                 "ValidationException" => message.contains("specified index") || message.contains("backfilling"),
-                "LimitExceededException" => true,
+                // No table has a quota.
+                "LimitExceededException" => self.cluster.history.borrow().had_a_full_disk_since(span.asked),
                 _ if failure.is_of_a_condition() => request.to_string().contains("ConditionExpression"),
                 _ => failure.is_retried(),
             };
