@@ -324,8 +324,17 @@ impl<C> Proposer<'_, C> {
         {
             own_round.won = Some(WonRound { round: *round, stage: poll.voters.stage, clock: None });
         }
+        // The requests of a key gather in its queue. Otherwise all but the first would wait for a second batch.
+        let mut gathering = Vec::new();
         for request in self.state().waiting.remove(&poll.target.stored.slice()).unwrap_or_default() {
+            if !self.state().queues.contains_key(&request.target.stored) {
+                self.state().queues.insert(request.target.stored.clone(), Vec::new());
+                gathering.push(request.target.clone());
+            }
             self.dispatch(request);
+        }
+        for target in gathering {
+            self.next_batch(&target);
         }
     }
 
