@@ -476,6 +476,8 @@ planted_bugs! {
     RefuseAnUndecidedChange,
     /// A commit that only changes zones is acknowledged, although Paxos has chosen another proposal.
     CompareEpochsWithoutZones,
+    /// Requests are forwarded to an owner that reaches no other owner of their key.
+    WaitForAnIsolatedOwner,
     /// A replication that is only staged, and needs a lost member, blocks the force-removal of that member.
     RemoveByTheStagedReplication,
     /// A transaction commits whichever `Begin` has made its record pending.

@@ -216,7 +216,7 @@ impl MonitorActor {
         if ranking == *published {
             return;
         }
-        let have_ranks_changed = ranking.ranks != published.ranks;
+        let have_ranks_changed = ranking.ranks != published.ranks || ranking.bad_links != published.bad_links;
         if have_ranks_changed {
             tracing::debug!(ranks = ?ranking.ranks, sickness = ?ranking.sickness, "the ranking of peers has changed");
         }

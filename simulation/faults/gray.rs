@@ -35,11 +35,13 @@ pub enum GrayFault {
     CutFromPeers,
     /// The link to the first peer is cut.
     CutLink,
+    /// The links to the first two peers are cut, which may be all other owners of a key.
+    CutTwoLinks,
 }
 
 impl GrayFault {
     /// Every gray failure.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::LongPause,
         Self::ShortPauses,
         Self::StarvedCpu,
@@ -51,6 +53,7 @@ impl GrayFault {
         Self::HungConnections,
         Self::CutFromPeers,
         Self::CutLink,
+        Self::CutTwoLinks,
     ];
 
     /// The faults of one episode, not sorted by time. All have ended at the end of `during`.
@@ -68,8 +71,8 @@ impl GrayFault {
             Self::SlowLinks => (Fault::SlowLinks(pairs.clone(), millis(300)), Fault::SpeedUpLinks(pairs, millis(300))),
             Self::HungConnections => (Fault::BlockOutgoing(pairs.clone()), Fault::UnblockOutgoing(pairs)),
             Self::CutFromPeers => (Fault::Cut(pairs.clone()), Fault::Mend(pairs)),
-            Self::CutLink => {
-                pairs.truncate(1);
+            Self::CutLink | Self::CutTwoLinks => {
+                pairs.truncate(if self == Self::CutLink { 1 } else { 2 });
                 (Fault::Cut(pairs.clone()), Fault::Mend(pairs))
             }
         };

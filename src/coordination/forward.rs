@@ -127,8 +127,8 @@ impl Forwarding {
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
         let awaited = self.awaited();
         step.watch_if_late(awaited);
-        let untried = step.healthy(step.common.replica_set.readers().without(self.tried));
-        let has_better_owner = step.healthy(awaited).is_empty() && !untried.is_empty();
+        let untried = fit(step, step.common.replica_set.readers().without(self.tried));
+        let has_better_owner = fit(step, awaited).is_empty() && !untried.is_empty();
         if !self.is_write && (has_better_owner || step.now >= self.hedge_at) {
             self.send_next(step);
         } else if self.may_move && has_better_owner {
@@ -261,6 +261,17 @@ impl Forwarding {
     fn tally(&self) -> Tally {
         Tally { required: 1, acknowledged: 0, failed: self.tried.len() }
     }
+}
+
+/// Those of `places` whose nodes are healthy, and not isolated from the key's other owners.
+fn fit<C>(step: &Step<'_, C>, places: Places) -> Places {
+    let mut fit = step.healthy(places);
+    for place in fit.iter() {
+        if step.peers.detector.ranking.is_isolated(step.common.replica_set.node(place), step.common.target.readers()) {
+            fit.remove(place);
+        }
+    }
+    fit
 }
 
 /// Whether two owners may coordinate a write at the same time. Increments could both count, only the first owner decides

@@ -217,7 +217,15 @@ impl Monitor {
                 continue;
             };
             ranking.has_healthy_peer |= report.sickness.is_none();
-            if ranking.ranks.is_empty() || !ranking.is_healthy(*node) {
+            if !ranking.is_healthy(*node) {
+                continue;
+            }
+            for avoided in &report.avoids {
+                if ranking.is_healthy(*avoided) {
+                    ranking.bad_links.insert((*node, *avoided));
+                }
+            }
+            if ranking.ranks.is_empty() {
                 continue;
             }
             for reached in &report.reaches {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel_wire::failure::Sickness;
 
+use crate::failpoints::{self, PlantedBug};
 use crate::layout::Layout;
 use crate::node::NodeId;
 use crate::time::Moment;
@@ -28,7 +29,7 @@ pub enum Rank {
 /// Why a request wants a peer to be probed, from the least to the most urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Concern {
-    /// The peer may be able to relay requests to a proposer that this node can't reach.
+    /// The peer may be able to relay requests to a proposer that this node can't reach, or is isolated.
     Relay,
     /// A reply of the peer is late.
     Late,
@@ -51,6 +52,8 @@ pub struct Ranking {
     pub slow_since: BTreeMap<NodeId, Moment>,
     /// Pairs of a healthy peer, and a node that is not healthy for this node but is for that peer.
     pub relays: BTreeSet<(NodeId, NodeId)>,
+    /// Pairs of a healthy peer, and a node that is healthy for this node, but to which that peer reports a bad link.
+    pub bad_links: BTreeSet<(NodeId, NodeId)>,
     /// The shortest recent round trip to each peer, in whole milliseconds.
     pub round_trips_ms: BTreeMap<NodeId, u32>,
 }
@@ -81,6 +84,21 @@ impl Ranking {
     /// than bytes.
     pub fn is_remote(&self, layout: &Layout, node: NodeId, peer: NodeId) -> bool {
         !self.round_trip(peer).is_zero() && layout.are_in_different_zones(node, peer)
+    }
+
+    /// Whether an owner reports bad links to all other `owners` of a key. Such an owner is not sick while it reaches most
+    /// members, but has no quorum for that key.
+    pub fn is_isolated(&self, owner: NodeId, owners: &[NodeId]) -> bool {
+        if self.bad_links.is_empty() || failpoints::is_planted(PlantedBug::WaitForAnIsolatedOwner) {
+            return false;
+        }
+        // Of two owners, the other one has no quorum either.
+        owners.len() > 2 && owners.iter().all(|other| *other == owner || self.bad_links.contains(&(owner, *other)))
+    }
+
+    /// Whether no request needs a detour.
+    pub fn is_all_healthy(&self) -> bool {
+        self.ranks.is_empty() && self.bad_links.is_empty()
     }
 
     pub fn can_relay(&self, relay: NodeId, to: NodeId) -> bool {

@@ -280,11 +280,16 @@ impl<C> Proposer<'_, C> {
         }
         self.state().queues = queues;
         let now = self.now;
+        let ranking = &self.machine.peers.detector.ranking;
         let is_slow = |task: &Task<C>| match task {
             Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= LATE_AFTER,
-            Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= LATE_AFTER,
+            // A request that is passed on may have been late at its sender already.
+            Task::Forward { to, sent, request: Some(request), .. } => {
+                now.since(*sent) >= LATE_AFTER || request.forwarded_by.is_some() && !ranking.is_healthy(*to)
+            }
+            Task::Forward { request: None, .. } => false,
         };
-        for id in self.state().tasks.ids_where(is_slow) {
+        for id in self.machine.linearizable.tasks.ids_where(is_slow) {
             // The task is a poll or a forwarded request, so only one of these two calls has an effect.
             self.update_poll(id, Self::sweep_poll);
             self.sweep_forward(id);
@@ -357,10 +362,11 @@ impl<C> Proposer<'_, C> {
 
     /// Whether a healthy owner has taken over from `proposer`, or can relay to it.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
-        if self.machine.has_good_link(proposer) {
+        let voters = self.voters(&request.target);
+        let is_isolated = self.machine.peers.detector.ranking.is_isolated(proposer, voters.proposer_nodes());
+        if self.machine.has_good_link(proposer) && !is_isolated {
             return false;
         }
-        let voters = self.voters(&request.target);
         self.machine.healthy_route(request, &voters, self.now).is_some()
     }
 

@@ -32,7 +32,7 @@ pub(super) enum Route {
 impl<C> Coordinator<C> {
     /// The route to a healthy proposer if there is one, and otherwise to any owner that can propose.
     pub(super) fn route(&mut self, request: &Request<C>, voters: &Voters, now: Moment) -> Result<Route, RequestError> {
-        if !self.peers.detector.ranking.ranks.is_empty()
+        if !self.peers.detector.ranking.is_all_healthy()
             && let Some(route) = self.healthy_route(request, voters, now)
         {
             return Ok(route);
@@ -48,6 +48,11 @@ impl<C> Coordinator<C> {
         for place in voters.proposers.iter() {
             let owner = voters.node(place);
             if request.was_refused_by(owner) || self.peers.detector.ranking.rank(owner) == Rank::Sick {
+                continue;
+            }
+            if self.peers.detector.ranking.is_isolated(owner, voters.proposer_nodes()) {
+                // No request is late at a skipped owner, so its report would expire.
+                self.peers.detector.watch(owner, Concern::Relay);
                 continue;
             }
             if owner == self.node {
@@ -79,6 +84,12 @@ impl<C> Coordinator<C> {
         // An owner that has sent the request here has already found the proposer unfit.
         let is_from_owner = request.forwarded_by.is_some_and(|sender| voters.place(sender).is_some());
         if is_from_owner || request.is_relayed || failpoints::is_planted(PlantedBug::PreemptAcrossACutLink) {
+            return None;
+        }
+        // The write has waited for a stall, and a second link to the proposer has just stalled. A third may follow.
+        let is_new_stall =
+            self.peers.is_linked(proposer) && !self.peers.detector.ranking.slow_since.contains_key(&proposer);
+        if is_new_stall && request.forwarded_by.is_some() && request.operation.is_repeat {
             return None;
         }
         for place in voters.proposers.iter() {

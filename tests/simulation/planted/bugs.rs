@@ -39,6 +39,10 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepTheShardAfterTruncation, In(cases::truncations::beside_requests)),
     (PlantedBug::JudgeWithoutZones, Only(&[Files, Zones, Recovery, Verdicts])),
     (PlantedBug::RankAllPeersAlike, In(|seed| cases::gray_failures::one_sick_node(seed, 3, GrayFault::HungSyncs))),
+    (
+        PlantedBug::WaitForAnIsolatedOwner,
+        In(|seed| cases::gray_failures::one_sick_node(seed, 5, GrayFault::CutTwoLinks)),
+    ),
     (PlantedBug::PreemptAcrossACutLink, In(cases::gray_failures::cut_link_between_zones)),
     (PlantedBug::RefuseRenewalsOverQuota, In(cases::full_disks::over_a_quota)),
     (PlantedBug::EndLeasesByTheClusterTime, In(cases::leases::across_a_step_of_the_cluster_time)),
