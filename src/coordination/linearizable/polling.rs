@@ -362,6 +362,10 @@ impl<C> Proposer<'_, C> {
 
     /// Whether a healthy owner has taken over from `proposer`, or can relay to it.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
+        // Under overload every forwarded request is late, and each sweep asks this of all of them.
+        if self.machine.has_good_link(proposer) && self.machine.peers.detector.ranking.bad_links.is_empty() {
+            return false;
+        }
         let voters = self.voters(&request.target);
         let is_isolated = self.machine.peers.detector.ranking.is_isolated(proposer, voters.proposer_nodes());
         if self.machine.has_good_link(proposer) && !is_isolated {
