@@ -18,9 +18,10 @@ use crate::ring::Ring;
 /// A keyspace that needs more members than a layout would have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{} would have {members} active members, and the bucket {bucket} needs {replicas}{}: let a new node join first, or lower the replicas with `cluster set replication`{}",
+    "{} would have {members} active members, and the bucket {bucket} needs {replicas}{}: let a new node join first, or {}{}",
     if zone.is_empty() { "the cluster".to_owned() } else { format!("the zone {zone:?}") },
     if *is_staged { " by its staged replication" } else { "" },
+    if *is_staged { "drop the staged changes with `cluster clear`" } else { "lower the replicas with `cluster set replication`" },
     if *members == 0 { "; `cluster status` shows the names of the zones" } else { "" }
 )]
 pub struct TooFewMembers {

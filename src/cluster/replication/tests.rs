@@ -115,6 +115,7 @@ fn a_plan_needs_enough_members_in_each_zone() {
     assert_eq!(plan("a=3,b=2", &["a", "a", "a", "b"]), shortage("b", 1, 2, true));
     let by_zone = changed(&ring(4), "a=2,b=2", &["a", "a", "b", "b"]);
     assert_eq!(by_zone.plan(&list(&["a", "a", "a", "b"])), shortage("b", 1, 2, false));
+    assert!(plan("5", &[""; 4]).unwrap_err().to_string().ends_with("with `cluster clear`"));
 }
 
 #[test]
