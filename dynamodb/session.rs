@@ -51,12 +51,12 @@ pub struct Session<'a> {
 pub struct Hold(Instant);
 
 impl Hold {
-    pub fn begin() -> Self {
+    fn begin() -> Self {
         Self(Instant::now())
     }
 
     /// Whether to send a read, or a write that is deduplicated, again after this error.
-    pub fn outlasts(&self, error: &RequestError) -> bool {
+    fn outlasts(&self, error: &RequestError) -> bool {
         match error {
             RequestError::RateLimited { .. } | RequestError::DiskFull { .. } | RequestError::Restoring { .. } => false,
             RequestError::Overloaded { .. } => self.0.elapsed() < OVERLOAD_HOLD_TIME,
@@ -71,17 +71,30 @@ impl Hold {
             && self.0.elapsed() < BACKFILL_HOLD_TIME
     }
 
-    pub async fn pause(&self) {
+    async fn pause(&self) {
         sleep((self.0.elapsed() / 2).clamp(BACKOFF_MIN, BACKOFF_MAX)).await;
     }
 
+    /// Repeats a read until it succeeds, or the hold ends.
     pub async fn run<T>(attempt: impl AsyncFn() -> Result<T, RequestError>) -> Result<T, RequestError> {
+        Self::run_write(attempt, |_| true).await
+    }
+
+    /// Repeats a deduplicated write. After an attempt that may have been applied, an error leaves the outcome unknown,
+    /// unless `settles_all_attempts` is true for that error.
+    pub async fn run_write<T>(
+        mut attempt: impl AsyncFnMut() -> Result<T, RequestError>,
+        settles_all_attempts: impl Fn(&RequestError) -> bool,
+    ) -> Result<T, RequestError> {
         let hold = Self::begin();
+        let mut is_in_doubt = false;
         loop {
             match attempt().await {
-                Err(error) if hold.outlasts(&error) => hold.pause().await,
+                Err(error) if hold.outlasts(&error) => is_in_doubt |= error.leaves_the_outcome_open(),
+                Err(error) if is_in_doubt && !settles_all_attempts(&error) => return Err(in_doubt(&error)),
                 outcome => return outcome,
             }
+            hold.pause().await;
         }
     }
 }
@@ -109,24 +122,15 @@ impl<'a> Session<'a> {
 
     /// Sends a change of the metadata, which must have a request id.
     pub async fn command<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
-        let hold = Hold::begin();
-        let mut is_in_doubt = false;
-        let error = loop {
-            match self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await {
-                Ok(reply) => return Ok(reply),
-                Err(error) if hold.outlasts(&error) => is_in_doubt |= error.leaves_the_outcome_open(),
-                Err(error) => break error,
+        let settles_all_attempts = |error: &RequestError| {
+            if failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
+                return true;
             }
-            hold.pause().await;
-        };
-        if !is_in_doubt || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
-            return Err(error);
-        }
-        match error.kind() {
             // Metadata that conflicts with the change has taken the revision of each earlier attempt.
-            ErrorKind::Conflict | ErrorKind::FixRequest => Err(error),
-            _ => Err(in_doubt(&error)),
-        }
+            matches!(error.kind(), ErrorKind::Conflict | ErrorKind::FixRequest)
+        };
+        Hold::run_write(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await, settles_all_attempts)
+            .await
     }
 
     /// A page of a scan that lacks no key.

@@ -16,7 +16,7 @@ use futures::future::{join, join_all};
 use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
 
-use crate::errors::{in_doubt, undecodable};
+use crate::errors::undecodable;
 use crate::index_entries::{Entry, IndexEntries, item_of};
 use crate::invocation::Invocation;
 use crate::keys::item_key;
@@ -116,19 +116,17 @@ pub async fn transact(
 
 /// Sends a transaction until it is decided, or the hold ends.
 async fn decide(session: &Session<'_>, transact: Transact) -> TransactionOutcome {
-    let hold = Hold::begin();
-    let mut is_in_doubt = false;
-    loop {
-        if let Err(error) = session.check_client() {
-            return error.into();
-        }
+    let mut item_replies = Vec::new();
+    let attempt = async || {
+        session.check_client()?;
         let outcome = session.gateway.transact_items(&session.caller, transact.clone(), DEFAULT_TIMEOUT).await;
-        match &outcome.committed {
-            Err(error) if hold.outlasts(error) => is_in_doubt |= error.leaves_the_outcome_open(),
-            Err(error) if is_in_doubt && !error.settles_all_attempts() => return in_doubt(error).into(),
-            _ => return outcome,
-        }
-        hold.pause().await;
+        item_replies = outcome.item_replies;
+        outcome.committed
+    };
+    match Hold::run_write(attempt, RequestError::settles_all_attempts).await {
+        // The replies of the last attempt say nothing about the others.
+        Err(error) if error.leaves_the_outcome_open() => error.into(),
+        committed => TransactionOutcome { committed, item_replies },
     }
 }
 
