@@ -33,15 +33,24 @@ impl Invocation {
             return None;
         }
         let id = headers.get("amz-sdk-invocation-id")?.as_bytes();
-        let call = [format!("{user} {operation} ").as_bytes(), &xxh3_128(body).to_be_bytes(), id].concat();
         let attempt = attempt_of(headers).unwrap_or(1);
-        Some(Self { request: RequestId::new(xxh3_128(&call)), attempt, is_retry: attempt > 1 })
+        Some(Self { request: request_of(user, operation, body, id), attempt, is_retry: attempt > 1 })
     }
 
     /// The id of the command with which the call changes the cluster metadata.
     pub fn command(&self) -> u64 {
         u128::from_be_bytes(self.request.0) as u64
     }
+}
+
+/// The id under which the cluster metadata records the change by a call with this `amz-sdk-invocation-id`.
+pub fn command_of(user: &Principal, operation: &str, body: &[u8], invocation_id: &[u8]) -> u64 {
+    Invocation::single(request_of(user, operation, body, invocation_id)).command()
+}
+
+fn request_of(user: &Principal, operation: &str, body: &[u8], invocation_id: &[u8]) -> RequestId {
+    let call = [format!("{user} {operation} ").as_bytes(), &xxh3_128(body).to_be_bytes(), invocation_id].concat();
+    RequestId::new(xxh3_128(&call))
 }
 
 fn attempt_of(headers: &HeaderMap) -> Option<u32> {

@@ -23,6 +23,7 @@ mod tables;
 mod writes;
 
 pub use indexer::{is_indexer_position, start_indexer};
+pub use invocation::command_of;
 pub use keys::{entry_keys, item_key};
 pub use port::start_port;
 pub use rules::item_rules;

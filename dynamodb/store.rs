@@ -83,7 +83,7 @@ impl Store for ClusterStore<'_> {
     }
 
     fn has_changed_a_table(&self) -> bool {
-        self.session.gateway.ring().has_applied(self.invocation.command())
+        tables::has_applied(&self.session.gateway.ring(), self.invocation.command())
     }
 
     async fn size(&self, table: &Table) -> TableSize {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{BucketChange, BucketCreate, BucketEdit, Condition, Operation, RequestError, Store};
+use cartwheel::ring::Ring;
 use cartwheel::table::TableSchema;
 use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
@@ -47,7 +49,7 @@ pub async fn update(
     for _ in 0..TRIES_MAX {
         let ring = Hold::run(async || session.gateway.newest_ring().await).await.map_err(translated)?;
         let current = ring.bucket_of(BucketId(table.id)).and_then(|bucket| table_of(bucket)).ok_or_else(not_found)?;
-        if ring.has_applied(request) {
+        if has_applied(&ring, request) {
             return Ok(current);
         }
         match revise(session, &current, change(&current.schema)?, request).await {
@@ -56,6 +58,14 @@ pub async fn update(
         }
     }
     Err(overtaken())
+}
+
+/// Whether an earlier attempt of a call has changed its table.
+pub fn has_applied(ring: &Ring, request: u64) -> bool {
+    if failpoints::is_planted(PlantedBug::RefuseARetriedTableChange) {
+        return false;
+    }
+    ring.has_applied(request)
 }
 
 /// Replaces a table's schema. Fails with `ConditionFailed` if `table` does not have the newest one.

@@ -474,6 +474,8 @@ planted_bugs! {
     SkipPostdatedIntents,
     /// A change of the layout or the metadata is reported as refused, although members may have voted for it.
     RefuseAnUndecidedChange,
+    /// An SDK's retry of a table's change is validated against the table that its first attempt has left.
+    RefuseARetriedTableChange,
     /// A commit that only changes zones is acknowledged, although Paxos has chosen another proposal.
     CompareEpochsWithoutZones,
     /// Requests are forwarded to an owner that reaches no other owner of their key.

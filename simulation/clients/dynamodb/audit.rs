@@ -48,6 +48,12 @@ pub(in crate::clients) async fn audit_tables(cluster: &Cluster) {
 }
 
 async fn compare_all(sdk: &mut Sdk<'_>, client: &Client) -> ClientResult {
+    let ring = client.ring().await?;
+    for member in ring.members {
+        if sdk.cluster.serving().contains(&member.node.0) && !sdk.is_ready(member.node.0).await {
+            return Err(format!("{} fails the probe of a load balancer", member.node).into());
+        }
+    }
     for bucket in tables::all(sdk.cluster) {
         let schema = bucket.table.as_ref().ok_or("a table has no schema")?;
         if schema.is_backfilling() {

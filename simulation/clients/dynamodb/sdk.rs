@@ -3,6 +3,8 @@
 use std::time::Duration;
 use std::{fmt, io};
 
+use cartwheel::auth::Principal;
+use cartwheel_dynamodb::command_of;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -40,6 +42,8 @@ pub struct Call {
     body: String,
     invocation: u64,
     attempts: u32,
+    /// When the last attempt began.
+    attempted: Duration,
 }
 
 /// Why an attempt has failed.
@@ -107,7 +111,8 @@ impl<'a> Sdk<'a> {
 
     /// A call with a new invocation id, for [`Self::attempt`].
     pub fn prepare(&mut self, operation: &'static str, request: &Value) -> Call {
-        Call { operation, body: request.to_string(), invocation: self.dice.below(u64::MAX), attempts: 0 }
+        let invocation = self.dice.below(u64::MAX);
+        Call { operation, body: request.to_string(), invocation, attempts: 0, attempted: Duration::ZERO }
     }
 
     /// Sends a request with retries, and returns the result of the last attempt.
@@ -158,6 +163,11 @@ impl<'a> Sdk<'a> {
                 break Err(failure);
             }
         };
+        if let Err(failure) = &reply
+            && !failure.is_retried()
+        {
+            self.check_refusal(&call, failure);
+        }
         let (outcome, event) = match &reply {
             Ok(_) if is_in_doubt => (Outcome::Acknowledged, "a DynamoDB call that succeeded after a lost reply"),
             Ok(_) => (Outcome::Acknowledged, "a DynamoDB call that succeeded"),
@@ -170,6 +180,29 @@ impl<'a> Sdk<'a> {
             self.cluster.happened("a retry that returned a large DynamoDB item");
         }
         (Span { asked, ended: self.cluster.now(), outcome }, reply)
+    }
+
+    /// Fails the run if a retry is refused although an earlier attempt has changed the table.
+    fn check_refusal(&self, call: &Call, failure: &Failure) {
+        let Call { operation, body, invocation, attempted, .. } = call;
+        let history = self.cluster.history.borrow();
+        // Another operator may have deleted the changed table.
+        if history.rollback.is_some() || *operation != "DeleteTable" && failure.is("ResourceNotFoundException") {
+            return;
+        }
+        let command =
+            command_of(&Principal::Anonymous, operation, body.as_bytes(), format!("{invocation:x}").as_bytes());
+        for (at, metadata) in &history.metadata {
+            if at <= attempted && metadata.commands.contains(&command) {
+                return self.cluster.fail(format!("{operation} {body} was applied by {at:?}, and has got {failure}"));
+            }
+        }
+    }
+
+    /// Whether a node answers the probe of a load balancer with success.
+    pub(super) async fn is_ready(&self, node: u64) -> bool {
+        let request = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        self.send(node, request, self.attempt_timeout).await.is_ok()
     }
 
     pub(super) async fn attempt_anywhere(&mut self, call: &mut Call) -> Result<Value, Failure> {
@@ -195,7 +228,8 @@ impl<'a> Sdk<'a> {
 
     async fn exchange(&self, node: u64, call: &mut Call, timeout: Duration) -> Result<Value, Failure> {
         call.attempts += 1;
-        let Call { operation, body, invocation, attempts } = &*call;
+        call.attempted = self.cluster.now();
+        let Call { operation, body, invocation, attempts, attempted } = &*call;
         let request = format!(
             "POST / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n\
              amz-sdk-invocation-id: {invocation:x}\r\namz-sdk-request: attempt={attempts}; max={}\r\n\
@@ -203,8 +237,15 @@ impl<'a> Sdk<'a> {
             self.attempts_max,
             body.len(),
         );
+        let reply = self.send(node, &request, timeout).await;
+        let told = reply.as_ref().map_or_else(Failure::to_string, Value::to_string);
+        let since = attempted.as_micros();
+        self.cluster.note(&format!("since {since}, attempt {attempts} at node {node} of {operation} {body}: {told}"));
+        reply
+    }
+
+    async fn send(&self, node: u64, request: &str, timeout: Duration) -> Result<Value, Failure> {
         let cluster = self.cluster;
-        let since = cluster.now().as_micros();
         let mut silence = Failure::NotSent;
         let exchange = async {
             let address = format!("{}:{DYNAMODB_PORT}", name(node));
@@ -216,10 +257,7 @@ impl<'a> Sdk<'a> {
             io::Result::Ok(response)
         };
         let response = tokio::time::timeout(timeout, exchange).await.ok().and_then(Result::ok).unwrap_or_default();
-        let reply = parse(&response).unwrap_or(Err(silence));
-        let told = reply.as_ref().map_or_else(Failure::to_string, Value::to_string);
-        cluster.note(&format!("since {since}, attempt {attempts} at node {node} of {operation} {body}: {told}"));
-        reply
+        parse(&response).unwrap_or(Err(silence))
     }
 }
 

@@ -174,6 +174,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CleanUpWithoutHandoff, In(cases::layouts::decommission_with_pending_hints)),
     (PlantedBug::SkipOldOwnerQuorum, In(cases::layouts::decommission_of_slow_owners)),
     (PlantedBug::IgnoreTheInvocationId, Showing("NotSerializable", &[DynamoDb, NewestVersion])),
+    (PlantedBug::RefuseARetriedTableChange, Only(&[DynamoDb, NewestVersion])),
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),
     (PlantedBug::IgnoreDedupHistoryGap, In(cases::dynamodb::retries)),
     (PlantedBug::SkipDedupBackfill, In(cases::dynamodb::rolling_restart)),
