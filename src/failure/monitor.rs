@@ -5,7 +5,7 @@
 //! probes. Every judgement is relative to the other nodes, so a cluster that is overloaded as a whole has no sick node.
 //! Probes are sent on demand: a cluster whose replies come in time sends none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_wire::failure::Sickness;
@@ -23,6 +23,9 @@ const OUTLIER_FACTOR: u32 = 4;
 
 /// The number of peers that are probed for comparison, for each link that has just stalled.
 const WITNESSES: usize = 4;
+
+/// The most suspicions of other nodes that shorten a probe's timeout: the default of Lifeguard's K.
+const SUSPICIONS_MAX: u32 = 3;
 
 /// Bounds the cost of probes in a large cluster in which all replies are late.
 const PROBES_PER_TICK: usize = 8;
@@ -261,7 +264,7 @@ impl Monitor {
 
     fn judge_links(&mut self, now: Moment) {
         let mut jitters = Vec::new();
-        let mut accused = BTreeSet::new();
+        let mut accusers: BTreeMap<NodeId, u32> = BTreeMap::new();
         for (node, peer) in &self.peers {
             if peer.has_just_replied(now) {
                 jitters.push((peer.jitter.get(now), *node));
@@ -269,7 +272,9 @@ impl Monitor {
             if let Some((report, _)) = peer.report(now)
                 && report.sickness.is_none()
             {
-                accused.extend(report.avoids.iter().copied());
+                for accused in &report.avoids {
+                    *accusers.entry(*accused).or_default() += 1;
+                }
             }
         }
         jitters.sort_unstable();
@@ -278,8 +283,10 @@ impl Monitor {
             let others = Vec::from_iter(jitters.iter().filter(|(_, other)| other != node));
             let usual = others.get(others.len() / 2).map_or(Duration::ZERO, |(jitter, _)| *jitter);
             let limit = self.tolerance.max(OUTLIER_FACTOR * usual);
-            // As in Lifeguard, another node's suspicion shortens the timeout.
-            peer.judge(if accused.contains(node) { limit / 2 } else { limit }, self.resumed, now);
+            // As in Lifeguard, each independent suspicion shortens the timeout. A request that has waited for the stall
+            // of one link is often passed on over another link that is about to stall.
+            let suspicions = accusers.get(node).copied().unwrap_or(0).min(SUSPICIONS_MAX);
+            peer.judge(limit / (1 + suspicions), self.resumed, now);
         }
         for peer in self.peers.values_mut() {
             if peer.is_linked && peer.rank(self.node, now) != Rank::Healthy {

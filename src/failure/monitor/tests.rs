@@ -285,3 +285,24 @@ fn a_probe_from_before_a_sickness_does_not_end_it() {
     cluster.monitors[B].on_probe(delayed, now);
     assert_eq!(cluster.ranking(B).rank(id(A)), Rank::Sick);
 }
+
+#[test]
+fn each_of_up_to_three_suspicions_shortens_the_timeout_of_a_probe() {
+    let at = |millis: u64| Moment::from_micros(millis * 1000);
+    let stall_ms = |accusers: usize| {
+        let mut monitor = Monitor::new(id(A), Duration::from_millis(60));
+        monitor.set_members(&BTreeMap::from_iter((0..8).map(|index| (id(index), Some(IncarnationId(1))))));
+        for peer in monitor.tick(Delays::default(), at(1000)) {
+            monitor.on_reply(peer, Some(Monitor::new(peer, Duration::ZERO).report(at(1000))), at(1000));
+        }
+        assert!(monitor.tick(Delays::default(), at(1100)).contains(&id(B)));
+        for accuser in (C..).take(accusers) {
+            monitor.on_probe(Probe { node: id(accuser), avoids: vec![id(B)], ..monitor.report(at(1100)) }, at(1100));
+        }
+        (0..100).find(|waited| {
+            monitor.tick(Delays::default(), at(1100 + waited));
+            monitor.ranking(at(1100 + waited)).rank(id(B)) == Rank::Silent
+        })
+    };
+    assert_eq!([0, 1, 2, 3, 5].map(stall_ms), [60, 30, 20, 15, 15].map(Some));
+}
