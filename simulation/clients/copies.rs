@@ -194,6 +194,7 @@ fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> 
         // A majority of three owners takes two nodes.
         history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2
             || were_two_stores_lost_at_once(&history, share.caught_up)
+            || was_a_store_lost_during_a_rebuild(&history, share.asked, share.caught_up)
             || was_a_store_lost_beside_a_destroyed_one(&history, share.asked, share.caught_up)
     } else {
         let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
@@ -209,6 +210,13 @@ fn were_two_stores_lost_at_once(history: &History, since: Duration) -> bool {
     losses.retain(|(at, _)| *at + TAIL_LAG >= since);
     losses.sort();
     losses.windows(2).any(|pair| pair[0].1 != pair[1].1 && pair[1].0 - pair[0].0 < REBUILD_TIME)
+}
+
+/// Whether a store was lost while a wiped one was still rebuilding. A cursor that `began` before the wipe keeps its
+/// witness of the wiped store until the new store has a change log.
+fn was_a_store_lost_during_a_rebuild(history: &History, began: Duration, since: Duration) -> bool {
+    let mut losses = history.losses_during_rebuilds.iter();
+    losses.any(|(wiped_at, lost_at)| began <= *wiped_at + TAIL_LAG && *lost_at + TAIL_LAG >= since)
 }
 
 /// Whether a store was lost while a destroyed node was still an owner. Nothing rebuilds a destroyed store, so the two

@@ -1,6 +1,7 @@
 //! Disks that lose, mix up or garble what they keep, within what the copies of a key can bear.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use cartwheel::node::NodeId;
 use cartwheel::store::Family;
@@ -26,6 +27,7 @@ impl FaultInjector {
             self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
                 fault_injector.disk(node).store.memory().wipe();
             });
+            self.note_loss_during_rebuilds(node, sim.elapsed());
             self.history.borrow_mut().wipes.push((sim.elapsed(), node));
             self.history.borrow_mut().happened("a store that was wiped");
         }
@@ -76,9 +78,19 @@ impl FaultInjector {
             } else {
                 self.ledger.note_undetected_loss(node, held, sim.elapsed())
             }
+            self.note_loss_during_rebuilds(node, sim.elapsed());
             self.history.borrow_mut().rolled_back.insert(node, sim.elapsed());
             let what = "a store that was rolled back";
             self.history.borrow_mut().happened(what);
+        }
+    }
+
+    fn note_loss_during_rebuilds(&self, node: u64, now: Duration) {
+        let history = &mut *self.history.borrow_mut();
+        for (wiped_at, wiped) in &history.wipes {
+            if *wiped != node && !history.lost.contains(wiped) && !self.disk(*wiped).mark().is_complete {
+                history.losses_during_rebuilds.push((*wiped_at, now));
+            }
         }
     }
 

@@ -118,6 +118,8 @@ pub struct History {
     pub rollback: Option<Rollback>,
     /// When each wipe of a store has happened, and at which node.
     pub(crate) wipes: Vec<(Duration, u64)>,
+    /// The time of a wipe, and that of another store's loss before the wiped store was rebuilt.
+    pub(crate) losses_during_rebuilds: Vec<(Duration, Duration)>,
     /// When each node was destroyed.
     pub(crate) destroyed: BTreeMap<u64, Duration>,
     /// When the other nodes had taken over all slices of each lost node.
