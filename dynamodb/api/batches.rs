@@ -210,9 +210,14 @@ impl<'a> Answer<'a> {
 
 fn check_write_counts(tables: Json, violations: &mut Violations) -> Result<(), Error> {
     let mut total = 0;
-    for (_, requests) in tables.members()? {
+    for (name, requests) in tables.members()? {
         let count = requests.elements()?.count();
         total += count;
+        if count > MAX_WRITES {
+            violations
+                .must_at(&format!("RequestItems.{}.member", echo(name)), outside("length", count, 1..=MAX_WRITES));
+            return Ok(());
+        }
         if count == 0 || total > MAX_WRITES {
             violations.add(map_violation(tables, "value", &length_rules(1, MAX_WRITES)));
             return Ok(());

@@ -168,7 +168,7 @@ impl Violations {
         if !fits_name_pattern(name) {
             self.must(member, NAME_PATTERN);
         }
-        self.length(member, name.len(), 3..=255);
+        self.length(member, name.chars().count(), 3..=255);
         Ok(name)
     }
 

@@ -18,10 +18,8 @@ use crate::{table_names, tags};
 pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error> {
     let root = Member::root(request);
     let mut violations = Violations::default();
-    let name = match table_names::name_in_arn(table_names::required(request)?) {
-        Some(name) => name,
-        None => violations.name(root.get("TableName"))?,
-    };
+    table_names::required(request)?;
+    let name = table_names::of_part(root, &mut violations)?;
     violations.check()?;
     let schema = read_schema(root, store.now_ms())?;
     let tags = tags::read(request)?;

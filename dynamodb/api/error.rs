@@ -98,8 +98,8 @@ impl Error {
         Invalid::parameter(message).into()
     }
 
-    pub(crate) fn unsupported(feature: &str) -> Self {
-        Self::invalid(format!("Cartwheel does not support {feature}"))
+    pub(crate) fn unsupported(member: &str, feature: &str) -> Self {
+        Self::invalid(format!("{member} is not supported: Cartwheel has no {feature}"))
     }
 
     /// Of HTTP.

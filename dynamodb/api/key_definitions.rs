@@ -130,7 +130,7 @@ impl<'a> IndexDefinition<'a> {
     pub fn resolve(&self, attributes: &[KeyAttribute], table: &KeySchema) -> Result<Index, Error> {
         let is_global = self.kind == IndexKind::Global;
         if is_global && matches!(self.key.0.as_slice(), [(_, "HASH"), (_, "HASH")] | [_, _, _, ..]) {
-            return Err(Error::unsupported("indexes with multi-attribute keys"));
+            return Err(Error::unsupported("This KeySchema", "indexes with multi-attribute keys"));
         }
         if !is_global && table.sort.is_none() {
             return Err(Error::parameter(

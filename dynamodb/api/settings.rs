@@ -142,10 +142,10 @@ impl<'a> Options<'a> {
 /// These promise an effect, so they can't just be reported.
 fn refuse_unsupported(request: Json) -> Result<(), Error> {
     if request.get("StreamSpecification").object()?.get("StreamEnabled").flag()? == Some(true) {
-        return Err(Error::unsupported("DynamoDB Streams (StreamSpecification)"));
+        return Err(Error::unsupported("StreamSpecification", "DynamoDB Streams"));
     }
     if request.get("SSESpecification").object()?.get("Enabled").flag()? == Some(true) {
-        return Err(Error::unsupported("encryption with KMS keys (SSESpecification); encrypt the disks of the nodes"));
+        return Err(Error::unsupported("SSESpecification", "KMS keys; encrypt the disks of the nodes"));
     }
     for (member, feature) in [
         ("VectorIndexes", "vector indexes"),
@@ -158,7 +158,7 @@ fn refuse_unsupported(request: Json) -> Result<(), Error> {
         ("GlobalTableSettingsReplicationMode", "global tables"),
     ] {
         if request.has(member) {
-            return Err(Error::unsupported(&format!("{feature} ({member})")));
+            return Err(Error::unsupported(member, feature));
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
 
 use cartwheel_items::{
-    Fault, Invalid, Item, Json, ReturnValues, Returns, Wording, WriteOutcome, check_key, check_size, read_item,
+    Action, Fault, Invalid, Item, Json, ReturnValues, Returns, Wording, WriteOutcome, check_key, check_size, read_item,
 };
 
 use crate::capacity::{Consumed, Rate, collection_key, collection_metrics};
@@ -53,6 +53,9 @@ pub async fn write(store: &impl Store, verb: Verb, request: Json<'_>) -> Result<
     }
     let table = table_names::open(store, name, Access::Write).await?;
     write.check(&table.schema)?;
+    if let Action::Update(update) = &write.action {
+        update.check_operand_size(&write.constants)?;
+    }
 
     let mut reply = Object::default();
     if wants_metrics && let Some(key) = collection_key(&table, &write) {

@@ -29,7 +29,7 @@ pub fn of_items<'a>(request: Member<'_, 'a>, violations: &mut Violations) -> Res
     if name.is_empty() {
         violations.must_at("TableName", outside("length", 0, 1..=255));
         violations.check()?;
-    } else if let Some(rule) = outside("length", name.len(), 3..=255) {
+    } else if let Some(rule) = outside("length", name.chars().count(), 3..=255) {
         violations.must(member, &rule);
     } else if !fits_name_pattern(name) {
         violations.must(member, NAME_PATTERN);
@@ -37,11 +37,11 @@ pub fn of_items<'a>(request: Member<'_, 'a>, violations: &mut Violations) -> Res
     Ok(name)
 }
 
-/// The `TableName` of a part of a transaction.
+/// The `TableName` of a part of a transaction, or of an operation on a table. Its length is in UTF-16 units.
 pub fn of_part<'a>(part: Member<'_, 'a>, violations: &mut Violations) -> Result<&'a str, Error> {
     let member = violations.require(part.get("TableName"));
     let Some(name) = member.json.text()?.map(without_arn) else { return Ok("") };
-    if let Some(rule) = outside("length", name.len(), 3..=255) {
+    if let Some(rule) = outside("length", name.encode_utf16().count(), 3..=255) {
         violations.must(member, &rule);
     }
     if !fits_name_pattern(name) {
@@ -58,7 +58,8 @@ pub fn required(request: Json<'_>) -> Result<&str, Error> {
 /// The `TableName` of an operation on a table itself.
 pub fn of_table(request: Json<'_>) -> Result<&str, Error> {
     let name = without_arn(required(request)?);
-    if !(3..=255).contains(&name.len()) {
+    // DynamoDB answers any other name with its violations, of which the pattern is one.
+    if name.is_ascii() && !(3..=255).contains(&name.len()) {
         return Err(Error::invalid("TableName must be at least 3 characters long and at most 255 characters long"));
     }
     let mut violations = Violations::default();

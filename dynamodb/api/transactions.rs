@@ -26,7 +26,8 @@ const VERBS: [(&str, Verb); 4] =
 fn parts<'p, 'a>(root: &'p Member<'p, 'a>) -> Result<Member<'p, 'a>, Error> {
     let mut violations = Violations::default();
     let parts = violations.require(root.get("TransactItems"));
-    violations.count(parts, 1..=MAX_ITEMS)?;
+    violations.count(parts, 1..=usize::MAX)?;
+    violations.must_at("TransactItems", outside("length", parts.json.elements()?.count(), 0..=MAX_ITEMS));
     violations.check()?;
     Ok(parts)
 }

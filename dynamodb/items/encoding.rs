@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::invalid::{Fault, Invalid, echo};
-use crate::json::{Document, Json, TOO_DEEP};
+use crate::json::{Document, Json};
 use crate::number::Number;
 use crate::value::{Item, MAX_LEVELS, TYPE_NAMES, Value};
 
@@ -54,7 +54,9 @@ fn read_map(json: Json, wording: Wording, level: usize) -> Result<Item, Invalid>
 
 fn read_at_level(json: Json, wording: Wording, level: usize) -> Result<Value, Invalid> {
     if level > MAX_LEVELS {
-        return Err(Invalid::new(TOO_DEEP));
+        return Err(Invalid::new(
+            "Nesting Levels have exceeded supported limits: Attributes in the item have nested levels beyond supported limit",
+        ));
     }
     let not_one = |problem| {
         Invalid::new(format!("Supplied AttributeValue {problem}, must contain exactly one of the supported datatypes"))

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use crate::invalid::Invalid;
 
@@ -17,10 +17,9 @@ pub const MAX_PARSED_BYTES: usize = 128 << 20;
 const NODE_BYTES: usize = 64;
 /// The first node of a `BTreeMap`, which a map takes even for a single attribute.
 const MAP_BYTES: usize = 640;
+/// An item of 32 levels takes about 70, so the reader of a deeper item refuses it before it meets a skipped value.
 const MAX_DEPTH: usize = 100;
 
-pub const TOO_DEEP: &str = "Nesting Levels have exceeded supported limits: Attributes in the item have nested levels \
-                            beyond supported limit";
 const UNEXPECTED_OBJECT: &str = "Start of structure or map found where not expected";
 const UNEXPECTED_SCALAR: &str = "Unexpected field type";
 
@@ -44,13 +43,13 @@ pub struct Document<'a> {
 }
 
 impl<'a> Document<'a> {
+    /// Values that are nested over 100 deep are null.
     pub fn parse(input: &'a [u8]) -> Result<Self, Invalid> {
         let input = str::from_utf8(input).map_err(|error| Invalid::malformed(error.to_string()))?;
         let mut document = Self { nodes: Vec::with_capacity(64), maps: 0, depth: 0 };
         let mut deserializer = serde_json::Deserializer::from_str(input);
         match document.deserialize(&mut deserializer).and_then(|()| deserializer.end()) {
             Ok(()) => Ok(document),
-            Err(_) if document.depth > MAX_DEPTH => Err(Invalid::new(TOO_DEEP)),
             Err(_) if document.is_full() => Err(Invalid::new("The request has too many values; send smaller batches")),
             Err(error) => Err(Invalid::malformed(error.to_string())),
         }
@@ -70,7 +69,7 @@ impl<'a> Document<'a> {
     }
 
     fn push<E: de::Error>(&mut self, node: Node<'a>) -> Result<(), E> {
-        if self.is_full() || self.depth > MAX_DEPTH {
+        if self.is_full() {
             return Err(E::custom("too large"));
         }
         self.nodes.push(node);
@@ -93,7 +92,12 @@ impl<'a> DeserializeSeed<'a> for &mut Document<'a> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'a>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
+        if self.depth < MAX_DEPTH {
+            return deserializer.deserialize_any(self);
+        }
+        // serde_json skips a value without recursion.
+        deserializer.deserialize_ignored_any(IgnoredAny)?;
+        self.push(Node::Null)
     }
 }
 

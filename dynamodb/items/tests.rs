@@ -121,7 +121,7 @@ fn an_item_is_stored_in_one_compact_form() {
 fn an_item_has_at_most_32_levels() {
     let nested = |lists| format!(r#"{{"a":{}{{"N":"1"}}{}}}"#, r#"{"L":["#.repeat(lists), "]}".repeat(lists));
     assert!(decode_item(nested(31).as_bytes()).is_ok());
-    for lists in [32, 70] {
+    for lists in [32, 70, 100_000] {
         assert!(decode_item(nested(lists).as_bytes()).unwrap_err().message.starts_with("Nesting"));
     }
 }

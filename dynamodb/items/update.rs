@@ -89,6 +89,29 @@ impl Update {
         }
     }
 
+    /// Refuses `SET` clauses whose attribute names and values exceed an item, even if `if_not_exists` would drop a value.
+    pub fn check_operand_size(&self, constants: &Constants) -> Result<(), Invalid> {
+        let mut size = 0;
+        for (path, edit) in &self.edits {
+            let Edit::Set(terms) = edit else {
+                continue;
+            };
+            if let Some(Element::Name(name)) = path.0.last() {
+                size += constants.name(*name).len();
+            }
+            for term in terms {
+                if let Term::Value(value) = term {
+                    size += constants.value(*value).size();
+                }
+                // Each size takes a pass over a value, and an expression may repeat one value hundreds of times.
+                if size > MAX_ITEM_BYTES {
+                    return Err(too_large());
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Every edit reads the old item, or the `key` if there is none.
     pub(crate) fn apply(&self, old: Option<&Item>, key: &Item, constants: &Constants) -> Result<Item, Invalid> {
         let before = old.unwrap_or(key);

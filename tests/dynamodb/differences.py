@@ -99,7 +99,7 @@ def a_global_index_refuses_to_select_what_it_lacks(case):
 
 @of("dynoxide")
 def a_new_item_has_no_old_attributes(case):
-    """AWS is silent. [S test_update_item_returnvalues_all_old; D] dynoxide returns the key."""
+    """AWS is silent. [C updateItem/basic; S test_update_item_returnvalues_all_old; D] dynoxide returns the key."""
     is_it = case.request.get("ReturnValues") == "ALL_OLD" and case.operation == "UpdateItem"
     return (
         is_it
@@ -141,8 +141,15 @@ def a_transaction_with_a_wrong_key_is_not_run(case):
 
 
 @of("dynoxide")
+def a_transaction_that_is_too_long_is_not_repeated(case):
+    """DynamoDB prints Java objects or nothing, by region [C error-messages/transactWriteItems]. We print nothing."""
+    rule = "ransactItems' failed to satisfy constraint: Member must have length less than or equal to 100$"
+    return case.we_say(f"Value at 'T{rule}") and case.they_say(f"' at 't{rule}") and {"message"}
+
+
+@of("dynoxide")
 def a_list_that_is_too_long_is_repeated_as_json(case):
-    """Our choice: DynamoDB prints Java objects or nothing, by region [C error-messages/transactWriteItems]."""
+    """Our choice: DynamoDB prints Java objects [C error-messages/createTable]."""
     endings = {reply.get("message", "").rpartition("' at '")[2] for reply in (case.ours, case.theirs)}
     return case.we_say(r"Value '[\[{]") and len(endings) == 1 and {"message"}
 

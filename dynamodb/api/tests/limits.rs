@@ -31,6 +31,31 @@ fn items_and_keys_may_reach_their_limits() {
 }
 
 #[test]
+fn the_operands_of_an_update_count_at_each_use_even_if_they_are_not_stored() {
+    let table = Fixture::with(json!({"a": 1, "b": 1}));
+    let update = |bytes| table.update("SET a = if_not_exists(a, :v), b = if_not_exists(b, :v)", text(bytes));
+    update(MAX_ITEM_BYTES / 2 - 1).unwrap();
+    assert_refused(update(MAX_ITEM_BYTES / 2), "Item size to update");
+}
+
+#[test]
+fn the_length_of_a_name_is_not_counted_in_bytes() {
+    let table = Fixture::new();
+    assert_refused(table.call("Scan", json!({"TableName": "éé"})), "greater than or equal to 3");
+    assert_refused(table.call("Scan", json!({"IndexName": "é".repeat(200)})), "1 validation error");
+    assert_refused(table.call("DescribeTable", json!({"TableName": "é".repeat(200)})), "pattern");
+    assert_refused(table.call("DescribeTable", json!({"TableName": "😀😀"})), "1 validation error");
+}
+
+#[test]
+fn a_value_of_any_depth_is_refused_in_the_turn_of_its_item() {
+    let deep = (0..60).fold(json!(1), |inner, _| json!([inner]));
+    let items = [item(json!({"k": "1", "": 1})), item(json!({"k": "2", "a": deep}))];
+    assert_refused(transact(&Fixture::new(), items.clone()), "Empty attribute name");
+    assert_refused(transact(&Fixture::new(), items.into_iter().rev()), "Nesting");
+}
+
+#[test]
 fn an_oversized_put_fails_a_transaction_and_an_oversized_update_cancels_it() {
     let table = Fixture::new();
     assert_refused(transact(&table, [item(json!({"a": text(MAX_ITEM_BYTES)}))]), "ValidationException");
@@ -48,8 +73,11 @@ fn batches_and_transactions_may_reach_their_limits() {
         let puts = Value::from_iter(keys(count).map(|key| json!({"PutRequest": {"Item": key}})));
         table.call("BatchWriteItem", json!({"RequestItems": {"things": puts}}))
     };
-    assert_refused(write(26), "equal to 25");
-    assert_refused(transact(&table, keys(101)), "equal to 100");
+    let too_long = |path, most| {
+        format!("Value at '{path}' failed to satisfy constraint: Member must have length less than or equal to {most}")
+    };
+    assert_refused(write(26), &too_long("RequestItems.things.member", 25));
+    assert_refused(transact(&table, keys(101)), &too_long("TransactItems", 100));
     assert_refused(transact(&table, keys(11).map(|key| merged(key, json!({"a": {"S": text(400_000)}})))), "4MB");
     assert_eq!(table.call("Scan", json!({})).unwrap()["Count"], 0);
     write(25).unwrap();
