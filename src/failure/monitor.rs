@@ -282,11 +282,16 @@ impl Monitor {
             // The median of the other links: a slow link must not raise its own limit.
             let others = Vec::from_iter(jitters.iter().filter(|(_, other)| other != node));
             let usual = others.get(others.len() / 2).map_or(Duration::ZERO, |(jitter, _)| *jitter);
-            let limit = self.tolerance.max(OUTLIER_FACTOR * usual);
-            // As in Lifeguard, each independent suspicion shortens the timeout. A request that has waited for the stall
-            // of one link is often passed on over another link that is about to stall.
-            let suspicions = accusers.get(node).copied().unwrap_or(0).min(SUSPICIONS_MAX);
-            peer.judge(limit / (1 + suspicions), self.resumed, now);
+            let mut limit = self.tolerance.max(OUTLIER_FACTOR * usual);
+            // As in Lifeguard, each suspicion of another node shortens the timeout. A request that has waited for the
+            // stall of one link is often passed on over another link that is about to stall.
+            if let Some(suspicions) = accusers.get(node) {
+                let shortened = self.tolerance / (1 + SUSPICIONS_MAX.min(*suspicions));
+                // If ordinary jitter counted as a stall, the peers would keep renewing each other's suspicions.
+                let floor = 2 * usual.max(self.lag.get(now));
+                limit = shortened.max(floor).min(limit / 2);
+            }
+            peer.judge(limit, self.resumed, now);
         }
         for peer in self.peers.values_mut() {
             if peer.is_linked && peer.rank(self.node, now) != Rank::Healthy {
