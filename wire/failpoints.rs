@@ -508,6 +508,8 @@ planted_bugs! {
     ReadASnapshotOnce,
     /// A snapshot read compares versions, and no ballots.
     CompareOnlyVersions,
+    /// The probe of the DynamoDB port counts no peer towards a quorum.
+    ProbeWithoutPeers,
 }
 
 #[cfg(feature = "failpoints")]

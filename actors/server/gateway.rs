@@ -12,6 +12,7 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::health::reaches_tables;
 use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
@@ -400,7 +401,12 @@ impl Gateway {
     /// As [`Self::check_ready`], and also fails if this node reaches no quorum for any item of a DynamoDB table.
     pub fn check_ready_for_tables(&self) -> Result<(), RequestError> {
         self.check_ready()?;
-        let is_up = |node| node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up());
+        let is_up = |node| {
+            if failpoints::is_planted(PlantedBug::ProbeWithoutPeers) {
+                return node == self.node();
+            }
+            node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up())
+        };
         if reaches_tables(&self.ring(), is_up) {
             return Ok(());
         }

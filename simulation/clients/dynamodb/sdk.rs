@@ -185,14 +185,13 @@ impl<'a> Sdk<'a> {
     /// Fails the run if a retry is refused although an earlier attempt has changed the table.
     fn check_refusal(&self, call: &Call, failure: &Failure) {
         let Call { operation, body, invocation, attempted, .. } = call;
-        let history = self.cluster.history.borrow();
         // Another operator may have deleted the changed table.
-        if history.rollback.is_some() || *operation != "DeleteTable" && failure.is("ResourceNotFoundException") {
+        if *operation != "DeleteTable" && failure.is("ResourceNotFoundException") {
             return;
         }
         let command =
             command_of(&Principal::Anonymous, operation, body.as_bytes(), format!("{invocation:x}").as_bytes());
-        for (at, metadata) in &history.metadata {
+        for (at, metadata) in &self.cluster.history.borrow().metadata {
             if at <= attempted && metadata.commands.contains(&command) {
                 return self.cluster.fail(format!("{operation} {body} was applied by {at:?}, and has got {failure}"));
             }

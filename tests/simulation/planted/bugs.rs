@@ -175,6 +175,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipOldOwnerQuorum, In(cases::layouts::decommission_of_slow_owners)),
     (PlantedBug::IgnoreTheInvocationId, Showing("NotSerializable", &[DynamoDb, NewestVersion])),
     (PlantedBug::RefuseARetriedTableChange, Only(&[DynamoDb, NewestVersion])),
+    (PlantedBug::ProbeWithoutPeers, In(cases::dynamodb::writes_without_entries)),
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),
     (PlantedBug::IgnoreDedupHistoryGap, In(cases::dynamodb::retries)),
     (PlantedBug::SkipDedupBackfill, In(cases::dynamodb::rolling_restart)),
