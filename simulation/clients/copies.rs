@@ -212,8 +212,8 @@ fn were_two_stores_lost_at_once(history: &History, since: Duration) -> bool {
     losses.windows(2).any(|pair| pair[0].1 != pair[1].1 && pair[1].0 - pair[0].0 < REBUILD_TIME)
 }
 
-/// Whether a store was lost while a wiped one was still rebuilding. A cursor that `began` before the wipe keeps its
-/// witness of the wiped store until the new store has a change log.
+/// Whether a store was lost while a wiped one was still rebuilding. Only a cursor that `began` before the wipe
+/// has a witness of the wiped store.
 fn was_a_store_lost_during_a_rebuild(history: &History, began: Duration, since: Duration) -> bool {
     let mut losses = history.losses_during_rebuilds.iter();
     losses.any(|(wiped_at, lost_at)| began <= *wiped_at + TAIL_LAG && *lost_at + TAIL_LAG >= since)
