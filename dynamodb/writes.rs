@@ -124,7 +124,7 @@ async fn decide(session: &Session<'_>, transact: Transact) -> TransactionOutcome
         outcome.committed
     };
     match Hold::run_write(attempt, RequestError::settles_all_attempts).await {
-        // The replies of the last attempt say nothing about the others.
+        // The replies of the last attempt say nothing about earlier attempts.
         Err(error) if error.leaves_the_outcome_open() => error.into(),
         committed => TransactionOutcome { committed, item_replies },
     }

@@ -18,6 +18,7 @@ use crate::{table_names, tags};
 pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error> {
     let root = Member::root(request);
     let mut violations = Violations::default();
+    // A missing name has its own message.
     table_names::required(request)?;
     let name = table_names::of_part(root, &mut violations)?;
     violations.check()?;

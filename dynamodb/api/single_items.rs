@@ -53,6 +53,7 @@ pub async fn write(store: &impl Store, verb: Verb, request: Json<'_>) -> Result<
     }
     let table = table_names::open(store, name, Access::Write).await?;
     write.check(&table.schema)?;
+    // In a transaction, DynamoDB checks only the resulting item (paritysuite/dynamodb-conformance, itemSizeBySurface).
     if let Action::Update(update) = &write.action {
         update.check_operand_size(&write.constants)?;
     }

@@ -22,7 +22,7 @@ pub fn without_arn(name: &str) -> &str {
     name_in_arn(name).unwrap_or(name)
 }
 
-/// The `TableName` of an operation on items, with only its first violation.
+/// The `TableName` of an operation on items, with only its first violation. DynamoDB counts its characters.
 pub fn of_items<'a>(request: Member<'_, 'a>, violations: &mut Violations) -> Result<&'a str, Error> {
     let member = violations.require(request.get("TableName"));
     let Some(name) = member.json.text()?.map(without_arn) else { return Ok("") };
@@ -37,7 +37,7 @@ pub fn of_items<'a>(request: Member<'_, 'a>, violations: &mut Violations) -> Res
     Ok(name)
 }
 
-/// The `TableName` of a part of a transaction, or of an operation on a table. Its length is in UTF-16 units.
+/// The `TableName` of a part of a transaction, or of an operation on a table. DynamoDB counts its UTF-16 units.
 pub fn of_part<'a>(part: Member<'_, 'a>, violations: &mut Violations) -> Result<&'a str, Error> {
     let member = violations.require(part.get("TableName"));
     let Some(name) = member.json.text()?.map(without_arn) else { return Ok("") };
@@ -58,7 +58,7 @@ pub fn required(request: Json<'_>) -> Result<&str, Error> {
 /// The `TableName` of an operation on a table itself.
 pub fn of_table(request: Json<'_>) -> Result<&str, Error> {
     let name = without_arn(required(request)?);
-    // DynamoDB answers any other name with its violations, of which the pattern is one.
+    // For a name that is not ASCII, DynamoDB lists the violations instead.
     if name.is_ascii() && !(3..=255).contains(&name.len()) {
         return Err(Error::invalid("TableName must be at least 3 characters long and at most 255 characters long"));
     }

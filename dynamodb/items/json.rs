@@ -17,7 +17,8 @@ pub const MAX_PARSED_BYTES: usize = 128 << 20;
 const NODE_BYTES: usize = 64;
 /// The first node of a `BTreeMap`, which a map takes even for a single attribute.
 const MAP_BYTES: usize = 640;
-/// An item of 32 levels takes about 70, so the reader of a deeper item refuses it before it meets a skipped value.
+/// The most nested arrays and objects that are parsed. A request with an item of 32 levels has about 70, so the reader
+/// of a deeper item refuses it before it meets a skipped value.
 const MAX_DEPTH: usize = 100;
 
 const UNEXPECTED_OBJECT: &str = "Start of structure or map found where not expected";

@@ -362,7 +362,7 @@ impl<C> Proposer<'_, C> {
 
     /// Whether a healthy owner has taken over from `proposer`, or can relay to it.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
-        // Under overload every forwarded request is late, and each sweep asks this of all of them.
+        // Under overload every forwarded request is late, and each sweep would compute the voters of every request.
         if self.machine.has_good_link(proposer) && self.machine.peers.detector.ranking.bad_links.is_empty() {
             return false;
         }
