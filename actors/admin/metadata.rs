@@ -108,7 +108,14 @@ impl MetadataAdmin {
         }
         let wait = wait.saturating_sub(self.layouts.clock.now().since(began));
         let next = |ring: &Ring| Ok(ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?.into_epoch());
-        let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
+        let once = |ring: &Ring| ring.with_command(command, || next(ring));
+        let mut revised = self.revise(wait, once).await;
+        // This node may have missed an activation, a deletion that makes room, or an earlier attempt of this command.
+        if let Err(RequestError::VersionInactive { .. } | RequestError::BadBucket { .. }) = revised {
+            self.refresh("new buckets").await?;
+            revised = self.revise(wait, once).await;
+        }
+        let ring = revised?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);
         Ok(BucketDescription { bucket })
     }

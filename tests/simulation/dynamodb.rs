@@ -2,7 +2,7 @@
 
 use crate::cases::dynamodb::{
     disabled_time_to_live, lagging_index, large_outcomes, late_removals, paused_indexer, retries,
-    retry_after_a_native_write, rolling_restart, writes_without_entries,
+    retry_after_a_native_write, retry_at_an_outdated_node, rolling_restart, writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -49,4 +49,9 @@ fn health_names_a_lagging_index_until_its_indexer_has_caught_up() {
 #[test]
 fn a_paused_indexer_repairs_nothing_while_writes_index_their_own_items() {
     assert_clean(paused_indexer);
+}
+
+#[test]
+fn a_node_that_has_missed_the_activation_does_not_refuse_the_retry_of_a_new_table() {
+    assert_clean(retry_at_an_outdated_node);
 }

@@ -13,6 +13,8 @@ use futures::TryStreamExt;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
+use super::undecided_changes::client_of;
+
 const TABLE: &str = "things";
 
 /// Retries follow their first attempts at once, after 300 writes of the item, and after the kill of each owner.
@@ -118,6 +120,28 @@ pub fn retry_after_a_native_write(seed: u64) -> Simulation {
         bucket.replace(&key, item("a", "high").to_string()).await?;
         expect("the reply to the retry", &sdk.attempt(2, &mut call).await?, &reply)
     })
+}
+
+/// The retry of a `CreateTable` reaches a node that has missed the first attempt, and the activation of tables.
+pub fn retry_at_an_outdated_node(seed: u64) -> Simulation {
+    let operator = async |cluster: Cluster| -> ClientResult {
+        let client = client_of(&cluster, 1).await;
+        cluster.until(secs(3)).await;
+        client.upgrade_cluster().await?;
+        let mut sdk = Sdk::new(&cluster);
+        let mut call = sdk.prepare("CreateTable", &table_definition(TABLE));
+        sdk.attempt(1, &mut call).await?;
+        cluster.inject(cluster.now() + millis(300), Fault::Release(links(&[3], &[1, 2])));
+        match sdk.attempt(3, &mut call).await {
+            Err(failure) if !failure.is("ServiceUnavailable") => Err(failure.into()),
+            _ => Ok(()),
+        }
+    };
+    Simulation::from_seed(seed)
+        .named("a retry at an outdated node")
+        .configure(|config| config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}"))
+        .client("operator", operator)
+        .at(secs(3), Fault::Hold(links(&[3], &[1, 2])))
 }
 
 async fn increment_300_times(cluster: &Cluster) -> ClientResult {

@@ -103,7 +103,7 @@ fn simulation(seed: u64, name: &str) -> Simulation {
     })
 }
 
-async fn client_of(cluster: &Cluster, node: u64) -> Client {
+pub(super) async fn client_of(cluster: &Cluster, node: u64) -> Client {
     cluster.client_of([node], 0).await.unrecorded().clone()
 }
 
