@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ring ─► a shard: replica, coordinator ─► links ─► extensions ─► listener for nodes
-//!        ─► buckets of the peers ─► clocks of the peers ─► listener for clients
+//!        ─► buckets of the peers ─► clocks of the peers ─► ports of other protocols ─► listener for clients
 //! ```
 
 mod actors;
@@ -123,6 +123,11 @@ const GATEWAY_REQUESTS_MAX: usize = 1024;
 
 /// Starts a node on the caller's event loop. That event loop must keep running.
 pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
+    Ok(begin(options).await?.accept_clients())
+}
+
+/// Starts a node as [`start`] does, except that connections to its client port wait in the backlog.
+pub async fn begin(options: NodeOptions) -> Result<Starting, StartError> {
     if let Some(reason) = reason_of_refusal(&*options.runtime.store)? {
         return Err(StartError::RefusedStore(reason));
     }
@@ -160,24 +165,43 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     parts.start_clock_watch().await;
     let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.wait_for_peers()).await;
     let client = parts.open(config.client_address()).await?;
-    let client_address = client.address();
     parts.services.drain.enter(Stage::Serving);
-    parts.accept(client, ListenerKind::Client);
-    Ok(Node {
-        gateway: parts.gateway(GATEWAY_REQUESTS_MAX),
-        drain: Arc::clone(&parts.services.drain),
-        client_address,
-        bridge_address,
-        supervision: parts.supervision,
-        decommission: Decommission {
-            node: config.node.id,
-            ring: parts.ring,
-            members: parts.members.clone(),
-            peers: parts.peers,
-        },
-        members: parts.members,
-        runtime: parts.options.runtime,
-    })
+    Ok(Starting { gateway: parts.gateway(GATEWAY_REQUESTS_MAX), parts, client, bridge_address })
+}
+
+/// A node that serves its gateway and its peers, but not yet its client port.
+///
+/// Scripts take the first reply on the client port as the end of a node's start, so all other ports open before it.
+pub struct Starting {
+    /// The requests of the node, for servers of other protocols.
+    pub gateway: Gateway,
+    parts: NodeParts,
+    client: Box<dyn Listener>,
+    bridge_address: String,
+}
+
+impl Starting {
+    /// Serves the client port, beginning with the connections in its backlog.
+    pub fn accept_clients(self) -> Node {
+        let Self { gateway, parts, client, bridge_address } = self;
+        let client_address = client.address();
+        parts.accept(client, ListenerKind::Client);
+        Node {
+            gateway,
+            drain: Arc::clone(&parts.services.drain),
+            client_address,
+            bridge_address,
+            supervision: parts.supervision,
+            decommission: Decommission {
+                node: parts.options.config.node.id,
+                ring: parts.ring,
+                members: parts.members.clone(),
+                peers: parts.peers,
+            },
+            members: parts.members,
+            runtime: parts.options.runtime,
+        }
+    }
 }
 
 impl NodeParts {

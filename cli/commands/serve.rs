@@ -193,16 +193,18 @@ async fn until_stopped(
     // Probes are answered while the node starts, which can take as long as its seeds are down.
     let http = HttpServer::start(&options).await.map_err(ServeError::from)?;
     let (config, runtime) = (options.config.clone(), options.runtime.clone());
-    let node = tokio::select! {
+    let starting = tokio::select! {
         biased;
-        started = node::start(options) => started.map_err(ServeError::from)?,
+        begun = node::begin(options) => begun.map_err(ServeError::from)?,
         reason = stopping.reason() => return Ok(reason),
     };
-    http.iter().for_each(|http| http.serve(node.gateway.clone()));
-    start_indexer(&runtime, &node.gateway);
-    let dynamodb = start_port(&config, &runtime, &node.gateway).await.map_err(ServeError::DynamoDb)?;
+    start_indexer(&runtime, &starting.gateway);
+    let dynamodb = start_port(&config, &runtime, &starting.gateway).await.map_err(ServeError::DynamoDb)?;
     let worker = Arc::new(ScriptWorker::new(Arc::clone(&runtime.clock)));
-    let redis = RespServer::start(&config, runtime, &node.gateway, worker).await.map_err(ServeError::from)?;
+    let redis = RespServer::start(&config, runtime, &starting.gateway, worker).await.map_err(ServeError::from)?;
+    // Both `/health/ready` and a reply on the client port promise that all ports are open.
+    http.iter().for_each(|http| http.serve(starting.gateway.clone()));
+    let node = starting.accept_clients();
     announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), dynamodb.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {

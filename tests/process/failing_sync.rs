@@ -46,7 +46,7 @@ async fn every_acknowledged_write_is_found_after_a_sync_has_failed() {
     }
 }
 
-async fn can_inject() -> bool {
+pub async fn can_inject() -> bool {
     let mut probe = Command::new("strace");
     probe.args(["-o", "/dev/null", "-e", FAULT, "true"]);
     let probe = probe.stdout(Stdio::null()).stderr(Stdio::null()).status();

@@ -1,14 +1,19 @@
-//! A node that is started before its predecessor has ended, and one that is stopped before it serves.
+//! A node that is started before its predecessor has ended, is stopped before it serves, or opens its ports slowly.
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::time::{Duration, Instant};
 
+use cartwheel_client::TcpConnect;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, directory};
 use crate::dev::{Dev, interrupt};
+use crate::failing_sync::can_inject;
+use crate::http::{address_of, send};
 use crate::ports;
+use crate::secure::eventually;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -58,4 +63,44 @@ async fn a_dev_starts_right_after_one_that_was_killed() {
     let second = Dev::start(data.path(), port).await;
     interrupt(&second.process).await;
     assert_eq!(second.ended().await, Some(0));
+}
+
+/// `dev` and `LocalCluster` hand out all addresses of a node after the first reply on its client port.
+#[tokio::test]
+async fn all_ports_are_open_when_the_client_port_replies() {
+    assert_all_ports_are_open_after(async |cluster| cluster.serves(1).await).await;
+}
+
+#[tokio::test]
+async fn all_ports_are_open_when_the_node_is_ready() {
+    assert_all_ports_are_open_after(async |cluster| {
+        let address = address_of(&cluster.endpoint(1));
+        eventually(async || TcpStream::connect(&address).await.ok()).await;
+        let status = async || send(&TcpConnect, &address, "GET /health/ready", &[], b"").await.status;
+        eventually(async || (status().await == 200).then_some(())).await;
+    })
+    .await;
+}
+
+/// Starts a single node in which each `bind` takes half a second.
+async fn assert_all_ports_are_open_after(wait: impl AsyncFnOnce(&mut Cluster)) {
+    if !can_inject().await {
+        return std::io::stderr().write_all(b"SKIPPED a test of a slow start: no strace\n").unwrap();
+    }
+    let mut cluster = Cluster::planned_of(1);
+    cluster.start_node_with(1, &["--bootstrap"]);
+    cluster.serves(1).await;
+    assert_eq!(cluster.interrupt(1).await, Some(0));
+
+    let port = ports::block(1);
+    let (redis, dynamodb) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{}", port + 1));
+    let settings = [format!("CARTWHEEL_LISTEN__REDIS={redis}"), format!("CARTWHEEL_LISTEN__DYNAMODB={dynamodb}")];
+    // With -D the node stays the child, which the cluster kills.
+    let slow_binds = ["strace", "-Df", "-o", "/dev/null", "-e", "trace=bind", "-e", "inject=bind:delay_enter=500000"];
+    let fence = [&["env", &settings[0], &settings[1]][..], &slow_binds].concat();
+    cluster.start_node_behind(1, &Vec::from_iter(fence.into_iter().map(str::to_owned)), &cluster.data_dir(1));
+    wait(&mut cluster).await;
+    for address in [dynamodb, redis] {
+        assert!(TcpStream::connect(&address).await.is_ok(), "{address} is closed: {}", cluster.logged(1));
+    }
 }
