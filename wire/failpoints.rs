@@ -476,6 +476,8 @@ planted_bugs! {
     RefuseAnUndecidedChange,
     /// An SDK's retry of a table's change is validated against the table that its first attempt has left.
     RefuseARetriedTableChange,
+    /// A node refuses a new bucket by its own copy of the metadata, which may be outdated.
+    RefuseByOutdatedMetadata,
     /// A commit that only changes zones is acknowledged, although Paxos has chosen another proposal.
     CompareEpochsWithoutZones,
     /// Requests are forwarded to an owner that reaches no other owner of their key.

@@ -99,21 +99,26 @@ impl MetadataAdmin {
         wait: Duration,
     ) -> Result<BucketDescription, RequestError> {
         if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
-            // The bucket may have been deleted since. Without a majority, the proposal fails too.
+            // The bucket may have been deleted since. Without a majority, the push or the refresh below fails too.
             let _ = self.source.ask_all().await;
         }
         let began = self.layouts.clock.now();
         if bucket.is_linearizable() && self.layouts.ring.read().bucket(&bucket.name).is_err() {
             self.wait_for_rebuilds(began.after(wait / 2)).await?;
         }
-        let wait = wait.saturating_sub(self.layouts.clock.now().since(began));
+        let time_left = || wait.saturating_sub(self.layouts.clock.now().since(began));
         let next = |ring: &Ring| Ok(ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?.into_epoch());
         let once = |ring: &Ring| ring.with_command(command, || next(ring));
-        let mut revised = self.revise(wait, once).await;
-        // This node may have missed an activation, a deletion that makes room, or an earlier attempt of this command.
-        if let Err(RequestError::VersionInactive { .. } | RequestError::BadBucket { .. }) = revised {
+        let mut revised = self.revise(time_left(), once).await;
+        // This node may have missed an activation, a deletion, or an earlier attempt of this command. The refresh does not
+        // come first, as for other commands: it would fail at once in a new cluster whose links are still opening.
+        if let Err(
+            RequestError::VersionInactive { .. } | RequestError::BadBucket { .. } | RequestError::BucketExists { .. },
+        ) = revised
+            && !failpoints::is_planted(PlantedBug::RefuseByOutdatedMetadata)
+        {
             self.refresh("new buckets").await?;
-            revised = self.revise(wait, once).await;
+            revised = self.revise(time_left(), once).await;
         }
         let ring = revised?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);

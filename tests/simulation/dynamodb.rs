@@ -2,7 +2,8 @@
 
 use crate::cases::dynamodb::{
     disabled_time_to_live, lagging_index, large_outcomes, late_removals, paused_indexer, retries,
-    retry_after_a_native_write, retry_at_an_outdated_node, rolling_restart, writes_without_entries,
+    retry_after_a_native_write, retry_at_a_node_with_the_deleted_table, retry_at_an_outdated_node, rolling_restart,
+    writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -54,4 +55,9 @@ fn a_paused_indexer_repairs_nothing_while_writes_index_their_own_items() {
 #[test]
 fn a_node_that_has_missed_the_activation_does_not_refuse_the_retry_of_a_new_table() {
     assert_clean(retry_at_an_outdated_node);
+}
+
+#[test]
+fn a_node_that_has_missed_a_deletion_does_not_refuse_the_retry_of_a_new_table() {
+    assert_clean(retry_at_a_node_with_the_deleted_table);
 }

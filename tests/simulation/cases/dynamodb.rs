@@ -144,6 +144,25 @@ pub fn retry_at_an_outdated_node(seed: u64) -> Simulation {
         .at(secs(3), Fault::Hold(links(&[3], &[1, 2])))
 }
 
+/// The retry of a `CreateTable` reaches a node that is cut off, and still knows the deleted table of that name.
+pub fn retry_at_a_node_with_the_deleted_table(seed: u64) -> Simulation {
+    simulation(seed, "a retry at a node with the deleted table").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        cluster.inject(cluster.now(), Fault::Hold(links(&[3], &[1, 2])));
+        cluster.sleep(millis(100)).await;
+        let mut deletion = sdk.prepare("DeleteTable", &json!({"TableName": TABLE}));
+        sdk.attempt(1, &mut deletion).await?;
+        let mut call = sdk.prepare("CreateTable", &table_definition(TABLE));
+        sdk.attempt(1, &mut call).await?;
+        let retried = sdk.attempt(3, &mut call).await;
+        cluster.inject(cluster.now(), Fault::Release(links(&[3], &[1, 2])));
+        match retried {
+            Err(failure) if !failure.is("ServiceUnavailable") => Err(failure.into()),
+            _ => Ok(()),
+        }
+    })
+}
+
 async fn increment_300_times(cluster: &Cluster) -> ClientResult {
     for _ in 0..30 {
         try_join_all((0..10).map(async |_| Sdk::new(cluster).call("UpdateItem", &increment("hot")).await)).await?;
