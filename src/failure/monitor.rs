@@ -287,8 +287,9 @@ impl Monitor {
             // stall of one link is often passed on over another link that is about to stall.
             if let Some(suspicions) = accusers.get(node) {
                 let shortened = self.tolerance / (1 + SUSPICIONS_MAX.min(*suspicions));
-                // If ordinary jitter counted as a stall, the peers would keep renewing each other's suspicions.
-                let floor = 2 * usual.max(self.lag.get(now));
+                // If ordinary jitter or lag counted as a stall, the peers would keep renewing each other's suspicions.
+                let reported_ms = peer.report(now).map_or(0, |(report, _)| report.delay_ms);
+                let floor = 2 * usual.max(self.lag.get(now)).max(Duration::from_millis(reported_ms.into()));
                 limit = shortened.max(floor).min(limit / 2);
             }
             peer.judge(limit, self.resumed, now);

@@ -287,13 +287,14 @@ fn a_probe_from_before_a_sickness_does_not_end_it() {
 }
 
 /// The time until the unanswered probe of B is a stall, with a tolerance of 60 ms.
-fn stall_ms(accusers: usize, jitter_ms: u64, lag_ms: u64) -> u64 {
+fn stall_ms(accusers: usize, jitter_ms: u64, lag_ms: u64, reported_ms: u32) -> u64 {
     let at = |millis: u64| Moment::from_micros(millis * 1000);
     let mut monitor = Monitor::new(id(A), Duration::from_millis(60));
     monitor.set_members(&BTreeMap::from_iter((0..8).map(|index| (id(index), Some(IncarnationId(1))))));
     for (sent, answered) in [(at(900), at(900)), (at(1000), at(1000 + jitter_ms))] {
         for peer in monitor.tick(Delays::default(), sent) {
-            monitor.on_reply(peer, Some(Monitor::new(peer, Duration::ZERO).report(sent)), answered);
+            let report = Probe { delay_ms: reported_ms, ..Monitor::new(peer, Duration::ZERO).report(sent) };
+            monitor.on_reply(peer, Some(report), answered);
         }
     }
     let delays = Delays { lag: Duration::from_millis(lag_ms), ..Delays::default() };
@@ -312,11 +313,12 @@ fn stall_ms(accusers: usize, jitter_ms: u64, lag_ms: u64) -> u64 {
 
 #[test]
 fn each_of_up_to_three_suspicions_shortens_the_timeout_of_a_probe() {
-    assert_eq!([0, 1, 2, 3, 5].map(|accusers| stall_ms(accusers, 0, 0)), [60, 30, 20, 15, 15]);
+    assert_eq!([0, 1, 2, 3, 5].map(|accusers| stall_ms(accusers, 0, 0, 0)), [60, 30, 20, 15, 15]);
 }
 
 #[test]
-fn suspicions_make_no_stall_of_the_usual_jitter_or_of_the_own_lag() {
-    assert_eq!([stall_ms(3, 12, 0), stall_ms(3, 20, 0)], [24, 40]);
-    assert_eq!([stall_ms(3, 0, 12), stall_ms(3, 0, 20)], [24, 30]);
+fn suspicions_make_no_stall_of_the_usual_jitter_or_of_the_lag_of_either_node() {
+    assert_eq!([stall_ms(3, 12, 0, 0), stall_ms(3, 20, 0, 0)], [24, 40]);
+    assert_eq!([stall_ms(3, 0, 12, 0), stall_ms(3, 0, 20, 0)], [24, 30]);
+    assert_eq!([stall_ms(3, 0, 0, 12), stall_ms(3, 0, 0, 20)], [24, 30]);
 }
