@@ -34,7 +34,14 @@ pub async fn create(
     schema.number_new_indexes();
     match session.command(&BucketCreate { bucket: Bucket::of_table(name.to_owned(), schema), request }).await {
         Ok(created) => Ok(table_of(&created.bucket)),
-        Err(RequestError::BucketExists { .. }) => Ok(None),
+        Err(RequestError::BucketExists { .. }) => {
+            // `DescribeTable` does not find such a bucket, so "Table already exists" would contradict it.
+            if session.gateway.ring().bucket(name).is_ok_and(|bucket| bucket.table.is_none()) {
+                let message = format!("A bucket that is no table has the name {name}: choose another name");
+                return Err(Error::new(ErrorName::ResourceInUse, message));
+            }
+            Ok(None)
+        }
         Err(RequestError::BadBucket { cause }) => Err(Error::new(ErrorName::LimitExceeded, cause)),
         Err(error) => Err(translated(error)),
     }

@@ -264,6 +264,13 @@ def test_a_name_has_up_to_255_characters(run, client):
     client.delete_table(TableName=name)
 
 
+def test_a_name_in_use_says_whether_a_table_or_another_bucket_has_it(client, table):
+    with refused("ResourceInUseException", f"Table already exists: {table}"):
+        create_table(client, table)
+    with refused("ResourceInUseException", "A bucket that is no table"):
+        create_table(client, "default")
+
+
 def test_streams_and_partiql_are_refused_by_name(cluster, client):
     with refused("UnknownOperationException", "ExecuteStatement"):
         client.execute_statement(Statement="SELECT * FROM orders")
