@@ -21,8 +21,9 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. Many tests wait, and the planted bugs and the random mix use the idle cores meanwhile.
-CHECKS := demo test+planted+sim-short fmt-check+lint+ratchet+doc
+# run. Many tests wait, and the planted bugs and the random mix use the idle cores meanwhile. The ratchet's build uses
+# the core that is idle while the simulator compiles.
+CHECKS := demo test+planted+sim-short+ratchet fmt-check+lint+doc
 
 .PHONY: help demo setup tools install release dist measure test test-python test-core test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
@@ -120,7 +121,7 @@ fmt-check: ## check the formatting
 ##@ Measure
 
 ratchet: ## count the instructions of operations in the core, and fail if they have grown: WRITE=1 keeps new counts
-	cargo build --release -p cartwheel-benches --bin instructions
+	nice -n 19 cargo build --release -p cartwheel-benches --bin instructions
 	@benches/ratchet $(TARGET)/release/instructions $(if $(WRITE),--write)
 
 bench: release ## benchmark the core, then clusters of three and five nodes
