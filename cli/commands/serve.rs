@@ -199,10 +199,11 @@ async fn until_stopped(
         reason = stopping.reason() => return Ok(reason),
     };
     start_indexer(&runtime, &starting.gateway);
-    let dynamodb = start_port(&config, &runtime, &starting.gateway).await.map_err(ServeError::DynamoDb)?;
     let worker = Arc::new(ScriptWorker::new(Arc::clone(&runtime.clock)));
-    let redis = RespServer::start(&config, runtime, &starting.gateway, worker).await.map_err(ServeError::from)?;
-    // Both `/health/ready` and a reply on the client port promise that all ports are open.
+    let redis =
+        RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await.map_err(ServeError::from)?;
+    // The DynamoDB port's probe, `/health/ready` and a reply on the client port all promise that every port is open.
+    let dynamodb = start_port(&config, &runtime, &starting.gateway).await.map_err(ServeError::DynamoDb)?;
     http.iter().for_each(|http| http.serve(starting.gateway.clone()));
     let node = starting.accept_clients();
     announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), dynamodb.as_ref(), format)?;

@@ -12,7 +12,7 @@ use cartwheel::store::Identity;
 use cartwheel::version::ContextSecret;
 use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
-use cartwheel_actors::node::{NodeOptions, StartError, start};
+use cartwheel_actors::node::{NodeOptions, StartError, begin};
 use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy, lua_interpreter};
 use cartwheel_dynamodb::{item_rules, start_indexer, start_port};
 use cartwheel_http::HttpServer;
@@ -149,18 +149,19 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
     let options = options(&around, seed_of(around.seed, &life), cache)?;
     let http = HttpServer::start(&options).await?;
     let (config, runtime) = (options.config.clone(), options.runtime.clone());
-    let started = match start(options).await {
+    let starting = match begin(options).await {
         Err(StartError::RefusedStore(reason)) => {
             around.exited_nodes.add(around.node, &reason);
             return std::future::pending().await;
         }
-        started => started?,
+        begun => begun?,
     };
-    http.iter().for_each(|http| http.serve(started.gateway.clone()));
-    start_indexer(&runtime, &started.gateway);
-    let dynamodb = start_port(&config, &runtime, &started.gateway).await?;
+    start_indexer(&runtime, &starting.gateway);
     let worker = lua_interpreter(&runtime.clock);
-    let redis = RespServer::start(&config, runtime, &started.gateway, worker).await?;
+    let redis = RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await?;
+    let dynamodb = start_port(&config, &runtime, &starting.gateway).await?;
+    http.iter().for_each(|http| http.serve(starting.gateway.clone()));
+    let started = starting.accept_clients();
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
     tokio::select! {

@@ -68,22 +68,30 @@ async fn a_dev_starts_right_after_one_that_was_killed() {
 /// `dev` and `LocalCluster` hand out all addresses of a node after the first reply on its client port.
 #[tokio::test]
 async fn all_ports_are_open_when_the_client_port_replies() {
-    assert_all_ports_are_open_after(async |cluster| cluster.serves(1).await).await;
+    assert_all_ports_are_open_after(async |cluster, _| cluster.serves(1).await).await;
 }
 
 #[tokio::test]
 async fn all_ports_are_open_when_the_node_is_ready() {
-    assert_all_ports_are_open_after(async |cluster| {
-        let address = address_of(&cluster.endpoint(1));
-        eventually(async || TcpStream::connect(&address).await.ok()).await;
-        let status = async || send(&TcpConnect, &address, "GET /health/ready", &[], b"").await.status;
-        eventually(async || (status().await == 200).then_some(())).await;
+    assert_all_ports_are_open_after(async |cluster, _| {
+        probe_passes(&address_of(&cluster.endpoint(1)), "GET /health/ready").await;
     })
     .await;
 }
 
-/// Starts a single node in which each `bind` takes half a second.
-async fn assert_all_ports_are_open_after(wait: impl AsyncFnOnce(&mut Cluster)) {
+#[tokio::test]
+async fn all_ports_are_open_when_the_probe_of_the_dynamodb_port_passes() {
+    assert_all_ports_are_open_after(async |_, dynamodb| probe_passes(dynamodb, "GET /").await).await;
+}
+
+async fn probe_passes(address: &str, line: &str) {
+    eventually(async || TcpStream::connect(address).await.ok()).await;
+    let status = async || send(&TcpConnect, address, line, &[], b"").await.status;
+    eventually(async || (status().await == 200).then_some(())).await;
+}
+
+/// Starts a single node in which each `bind` takes half a second. `wait` also gets the address of its DynamoDB port.
+async fn assert_all_ports_are_open_after(wait: impl AsyncFnOnce(&mut Cluster, &str)) {
     if !can_inject().await {
         return std::io::stderr().write_all(b"SKIPPED a test of a slow start: no strace\n").unwrap();
     }
@@ -99,7 +107,7 @@ async fn assert_all_ports_are_open_after(wait: impl AsyncFnOnce(&mut Cluster)) {
     let slow_binds = ["strace", "-Df", "-o", "/dev/null", "-e", "trace=bind", "-e", "inject=bind:delay_enter=500000"];
     let fence = [&["env", &settings[0], &settings[1]][..], &slow_binds].concat();
     cluster.start_node_behind(1, &Vec::from_iter(fence.into_iter().map(str::to_owned)), &cluster.data_dir(1));
-    wait(&mut cluster).await;
+    wait(&mut cluster, &dynamodb).await;
     for address in [dynamodb, redis] {
         assert!(TcpStream::connect(&address).await.is_ok(), "{address} is closed: {}", cluster.logged(1));
     }
