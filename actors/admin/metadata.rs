@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::cluster::CommandId;
+use cartwheel::cluster::{CommandId, newer_metadata_may_allow};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::message::client::BucketEdit;
@@ -98,11 +98,12 @@ impl MetadataAdmin {
         command: CommandId,
         wait: Duration,
     ) -> Result<BucketDescription, RequestError> {
-        if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
-            // The bucket may have been deleted since. Without a majority, the push or the refresh below fails too.
-            let _ = self.source.ask_all().await;
-        }
         let began = self.layouts.clock.now();
+        let mut refreshed = None;
+        if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
+            // The bucket may have been deleted since. After a failure, the push of an equal bucket may still succeed.
+            refreshed = Some(self.refresh("new buckets").await);
+        }
         if bucket.is_linearizable() && self.layouts.ring.read().bucket(&bucket.name).is_err() {
             self.wait_for_rebuilds(began.after(wait / 2)).await?;
         }
@@ -112,13 +113,16 @@ impl MetadataAdmin {
         let mut revised = self.revise(time_left(), once).await;
         // This node may have missed an activation, a deletion, or an earlier attempt of this command. The refresh does not
         // come first, as for other commands: it would fail at once in a new cluster whose links are still opening.
-        if let Err(
-            RequestError::VersionInactive { .. } | RequestError::BadBucket { .. } | RequestError::BucketExists { .. },
-        ) = revised
+        if let Err(refusal) = &revised
+            && newer_metadata_may_allow(&bucket, refusal)
             && !failpoints::is_planted(PlantedBug::RefuseByOutdatedMetadata)
         {
-            self.refresh("new buckets").await?;
-            revised = self.revise(time_left(), once).await;
+            if let Some(refreshed) = refreshed {
+                refreshed?;
+            } else {
+                self.refresh("new buckets").await?;
+                revised = self.revise(time_left(), once).await;
+            }
         }
         let ring = revised?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);

@@ -47,6 +47,15 @@ pub struct CommandId {
     pub is_repeated: bool,
 }
 
+/// Whether a refusal of [`Ring::with_bucket`] may be due to outdated metadata, and not to the bucket itself.
+pub fn newer_metadata_may_allow(bucket: &Bucket, refusal: &RequestError) -> bool {
+    match refusal {
+        RequestError::VersionInactive { .. } | RequestError::BucketExists { .. } => true,
+        RequestError::BadBucket { .. } => !bucket.is_derived() && bucket.check(usize::MAX).is_ok(),
+        _ => false,
+    }
+}
+
 impl Ring {
     /// The layout that applies a command once: `next` with the command's id, or `None` if the metadata has that id.
     ///

@@ -24,7 +24,7 @@ mod voter;
 pub use cancel::{CancelError, ChangeVote};
 pub use databases::{DEFAULT_DATABASES, RedisDatabase, default_database};
 pub use force_remove::SurvivorsError;
-pub use metadata::{CommandId, NewBucket};
+pub use metadata::{CommandId, NewBucket, newer_metadata_may_allow};
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
 pub use progress::Progress;

@@ -93,6 +93,31 @@ fn a_partitioned_node_does_not_report_a_new_bucket_as_unknown() {
         .assert_clean();
 }
 
+#[test]
+fn a_partitioned_node_waits_once_for_a_majority_and_not_for_a_malformed_bucket() {
+    let away = links(&[3], &[1, 2]);
+    Simulation::from_seed(1)
+        .named("new buckets at a node whose links hang")
+        .client("alice", |cluster| async move {
+            cluster.until(secs(8)).await;
+            let client = cluster.client_of([3], 0).await;
+            client.create_bucket(carts(2)).await?;
+            cluster.until(millis(10_010)).await;
+            let name_in_use = client.create_bucket(carts(1)).await.err();
+            let refusal = name_in_use.as_ref().and_then(Error::refusal);
+            assert!(matches!(refusal, Some(RequestError::LayoutRefused { .. })), "{name_in_use:?}");
+            assert!(cluster.now() < millis(11_500), "refused at {:?}", cluster.now());
+            let malformed = client.create_bucket(Bucket { name: "no good".to_owned(), ..carts(2) }).await.err();
+            let refusal = malformed.as_ref().and_then(Error::refusal);
+            assert!(matches!(refusal, Some(RequestError::BadBucket { .. })), "{malformed:?}");
+            Ok(())
+        })
+        .at(secs(10), Fault::Hold(away.clone()))
+        .at(secs(15), Fault::Release(away))
+        .run()
+        .assert_clean();
+}
+
 /// The members that accept a layout have not followed it yet: a cut in this moment leaves a majority that has never heard
 /// of the bucket.
 #[test]
