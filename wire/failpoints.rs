@@ -288,6 +288,8 @@ planted_bugs! {
     DrainWithoutWaiting,
     /// An increment reports the total of its coordinator alone.
     ReportLocalTotal,
+    /// The limit of a set is checked against the coordinator's record alone.
+    LimitTheLocalSet,
     /// The gateway replaces no value with a plain overwrite.
     ReplaceWithoutContext,
     /// A backup reads the owners before hinted handoff and anti-entropy have brought them every write.

@@ -69,15 +69,15 @@ pub fn check_room<'a>(
     added: impl Iterator<Item = &'a Bytes>,
     now: WallTime,
     elements_max: usize,
-    local: &'a Record,
+    record: &'a Record,
 ) -> Result<(), RequestError> {
     let added = Vec::from_iter(added);
-    let bytes = local.visible(now).map(Version::len).chain(added.iter().map(|element| element.len())).sum();
+    let bytes = record.visible(now).map(Version::len).chain(added.iter().map(|element| element.len())).sum();
     // A set has at most as many elements as versions.
-    if local.versions().len() + added.len() <= elements_max && bytes <= RECORD_LEN_MAX {
+    if record.versions().len() + added.len() <= elements_max && bytes <= RECORD_LEN_MAX {
         return Ok(());
     }
-    let mut elements = elements(local, now);
+    let mut elements = elements(record, now);
     let before = elements.len();
     elements.extend(added.into_iter().map(|element| (element, 0)));
     if elements.len() > before.max(elements_max) || bytes > RECORD_LEN_MAX {

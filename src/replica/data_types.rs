@@ -107,6 +107,36 @@ pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
     terms.elements.iter().map(add).collect()
 }
 
+/// Checks that a set has room for the `adds` of a write, by the local record and the replies to the read.
+pub(super) fn check_room(
+    adds: &[ClientWrite],
+    (write, terms): (&ClientWrite, &Terms),
+    local: &Record,
+) -> Result<(), RequestError> {
+    let check = |record: &Record| {
+        let is_new = |add: &&ClientWrite| record.written_by(add.request).is_none();
+        let added = adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0));
+        set::check_room(added, write.time, write.siblings_max as usize, record)
+    };
+    let local_room = check(local);
+    // Only an owner that has missed an add or a remove pays for the merge of a large set.
+    if local.history().includes(terms.found.history()) || failpoints::is_planted(PlantedBug::LimitTheLocalSet) {
+        return local_room;
+    }
+    // The add is stored in the local record, so its bytes must fit there too.
+    if matches!(local_room, Err(RequestError::SetFull { bytes, bytes_max, .. }) if bytes > bytes_max) {
+        return local_room;
+    }
+    let mut known = local.clone();
+    known.merge(&terms.found, ConflictRule::Siblings);
+    // A retry needs no room: the merge with its first attempt drops it.
+    let is_applied = |request| known.written_by(request).is_some() || known.dedup_ids().contains(request);
+    if is_applied(write.request) || adds.iter().all(|add| is_applied(add.request)) {
+        return Ok(());
+    }
+    check(&known)
+}
+
 /// The values of a record before a delete; zero before other writes.
 pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
     match write.terms.as_ref().map_or(ValueType::Bytes, |terms| terms.value_type) {

@@ -21,7 +21,6 @@ use super::reply::{RecordReply, ReplicaError};
 use super::write::{self, Earlier, Written, is_restamped, outranking, without_taken};
 use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
-use crate::crdt::set;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock};
@@ -398,9 +397,7 @@ impl Policy {
                 (write::repeat(existing, write, earlier), true)
             }
             None => {
-                let is_new = |add: &&ClientWrite| existing.written_by(add.request).is_none();
-                let added = adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0));
-                set::check_room(added, write.time, write.siblings_max as usize, &existing)?;
+                data_types::check_room(&adds, (write, terms), &existing)?;
                 let (mut all, mut minted) = (Written::unchanged(existing), None);
                 for add in &adds {
                     let (written, is_retry) = self.written_by(command, add, std::mem::take(&mut all.record), ours)?;

@@ -47,3 +47,8 @@ fn a_delayed_attempt_of_a_set_remove_does_not_remove_a_later_add() {
 fn a_counter_expires_as_a_whole_though_an_owner_has_missed_its_start() {
     assert_clean(data_types::counter_expiry_on_stale_owner);
 }
+
+#[test]
+fn the_limit_of_a_set_counts_the_adds_and_removes_that_an_owner_has_missed() {
+    assert_clean(data_types::set_limit_on_stale_owner);
+}

@@ -1,6 +1,6 @@
 //! Bucket changes, expiry, ordered keys, conditions, sets and counters, each in the execution that its rule is for.
 
-use cartwheel_client::{Bucket, BucketPolicy, Error, JobChange, JobKind, RequestError, ValueType};
+use cartwheel_client::{Bucket, BucketPolicy, Error, JobChange, JobKind, RequestError, RequestId, ValueType};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 use futures::TryStreamExt;
 use futures::future::join_all;
@@ -230,6 +230,47 @@ pub fn counter_expiry_on_stale_owner(seed: u64) -> Simulation {
             expect(&cluster, &values(&two, "visits").await?, &["101"]);
             cluster.until(secs(18)).await;
             expect(&cluster, &values(&two, "visits").await?.len(), &0);
+            for job in [JobKind::Hints, JobKind::Repair] {
+                two.client().change_jobs(job, JobChange::Resume).await?;
+            }
+            Ok(())
+        })
+        .at(secs(5), Fault::Crash(vec![1]))
+        .at(secs(8), Fault::Restart(vec![1]))
+}
+
+/// An owner has missed the adds that filled a set, a remove that made room, and the first attempt of a retried add.
+pub fn set_limit_on_stale_owner(seed: u64) -> Simulation {
+    three_nodes(seed, "the limit of a set at a stale owner")
+        .client("alice", |cluster| async move {
+            cluster.until(secs(3)).await;
+            create(&cluster, |policy| (policy.value_type, policy.siblings_max) = (ValueType::Set, 2)).await?;
+            let two = at(&cluster, 2).await;
+            for job in [JobKind::Hints, JobKind::Repair] {
+                two.client().change_jobs(job, JobChange::Pause).await?;
+            }
+            two.set("emptied").add_all(["milk", "eggs"]).w(3).await?;
+            cluster.until(secs(6)).await;
+            let id = RequestId::new(7);
+            two.set("refilled").add("tea").request_id(id).await?;
+            two.set("refilled").remove("tea").await?;
+            for key in ["filled", "refilled"] {
+                two.set(key).add_all(["milk", "eggs"]).await?;
+            }
+            two.set("emptied").remove("milk").await?;
+            cluster.until(secs(13)).await;
+            let one = at(&cluster, 1).await;
+            let mut is_full = Vec::new();
+            for key in ["filled", "emptied"] {
+                let error = one.set(key).add("tea").await.err();
+                is_full.push(matches!(error.as_ref().and_then(Error::refusal), Some(RequestError::SetFull { .. })));
+            }
+            expect(&cluster, &is_full, &[true, false]);
+            one.set("refilled").add("tea").request_id(id).await?;
+            for key in ["filled", "refilled"] {
+                expect(&cluster, &values(&two, key).await?, &["eggs", "milk"]);
+            }
+            expect(&cluster, &values(&two, "emptied").await?, &["eggs", "tea"]);
             for job in [JobKind::Hints, JobKind::Repair] {
                 two.client().change_jobs(job, JobChange::Resume).await?;
             }

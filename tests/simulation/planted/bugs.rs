@@ -28,6 +28,7 @@ const BAD_DISKS: &[Feature] = &[Fault(Wipe), Fault(RollBack), Fault(Corrupt), Fa
 pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::DropDeletedBucketIds, In(cases::data_types::recreated_bucket)),
     (PlantedBug::RestartCounterExpiry, In(cases::data_types::counter_expiry_on_stale_owner)),
+    (PlantedBug::LimitTheLocalSet, In(cases::data_types::set_limit_on_stale_owner)),
     (PlantedBug::VerifyByTheMidpoint, Showing("Expired", &[Cache, Expiry, Fault(LongOutage), Fault(LongClockError)])),
     (PlantedBug::IgnoreDedupEntries, Showing("NotLinearizable", &[Registers, Fault(Hold), Fault(Break)])),
     (PlantedBug::IgnoreTheRoundFloor, Showing("NotLinearizable", &[Registers, Truncations])),
