@@ -72,6 +72,10 @@ pub fn check_room<'a>(
     record: &'a Record,
 ) -> Result<(), RequestError> {
     let added = Vec::from_iter(added);
+    // Concurrent adds may have taken the set over its limits.
+    if added.is_empty() {
+        return Ok(());
+    }
     let bytes = record.visible(now).map(Version::len).chain(added.iter().map(|element| element.len())).sum();
     // A set has at most as many elements as versions.
     if record.versions().len() + added.len() <= elements_max && bytes <= RECORD_LEN_MAX {

@@ -114,8 +114,9 @@ pub(super) fn check_room(
     local: &Record,
 ) -> Result<(), RequestError> {
     let check = |record: &Record| {
-        let is_new = |add: &&ClientWrite| record.written_by(add.request).is_none();
-        let added = adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0));
+        // A retry needs no room, even if its element has been removed since: its first attempt replaces it.
+        let is_applied = |request| record.written_by(request).is_some() || record.dedup_ids().contains(request);
+        let added = adds.iter().filter(|add| !is_applied(add.request)).filter_map(|add| Some(&add.value.as_ref()?.0));
         set::check_room(added, write.time, write.siblings_max as usize, record)
     };
     let local_room = check(local);
@@ -129,11 +130,6 @@ pub(super) fn check_room(
     }
     let mut known = local.clone();
     known.merge(&terms.found, ConflictRule::Siblings);
-    // A retry needs no room: the merge with its first attempt drops it.
-    let is_applied = |request| known.written_by(request).is_some() || known.dedup_ids().contains(request);
-    if is_applied(write.request) || adds.iter().all(|add| is_applied(add.request)) {
-        return Ok(());
-    }
     check(&known)
 }
 

@@ -51,6 +51,7 @@ mod replication_rules;
 mod retried_adds;
 mod retries;
 mod rings;
+mod set_limits;
 mod set_sums;
 mod siblings;
 mod spread;
