@@ -498,6 +498,8 @@ planted_bugs! {
     DropACommittedRecord,
     /// A transaction record is removed as soon as its intents are resolved.
     ForgetTheOutcome,
+    /// A forward jump of the cluster time expires the transaction records.
+    ExpireOutcomesAfterAJump,
     /// A failed condition is not kept in the transaction record.
     ForgetAFailedTransaction,
     /// A transaction with a reused request id gets the outcome of the earlier transaction.

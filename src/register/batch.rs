@@ -35,6 +35,8 @@ pub struct Proposal {
     pub time: WallTime,
     /// The time from which new expiries count: `time`, or later if the pull has shown that the round's clock lags.
     pub lease_start: WallTime,
+    /// For a transaction record: a jump of the time may have made the record due, so its expiry starts anew.
+    pub renews_expiry: bool,
     /// The largest difference between the cluster times of two nodes.
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
@@ -204,6 +206,12 @@ impl Register {
             return;
         }
         self.is_changed = true;
+        if proposal.renews_expiry
+            && let Some(record) = &mut self.value
+        {
+            record.expires_ms = Some(proposal.time.0.saturating_add(TRANSACTION_OUTCOME_KEPT.as_millis() as u64));
+            return;
+        }
         // The table's time to live may have been disabled since the write, or moved to another attribute.
         if let Some(table) = &proposal.table
             && let Some(item) = &mut self.value
@@ -525,6 +533,7 @@ mod tests {
             must_write: false,
             time: WallTime(START_MS + now_ms),
             lease_start: WallTime(START_MS + now_ms),
+            renews_expiry: false,
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
             dedup_window_ms: 0,

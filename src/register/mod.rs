@@ -26,6 +26,7 @@ mod lease_clock;
 mod operation;
 mod outcome_cache;
 mod promises;
+mod steady_time;
 mod transaction_record;
 mod voters;
 
@@ -40,4 +41,5 @@ pub use lease_clock::LeaseClock;
 pub use operation::{Change, Guard, Operation, Outcome, TransactionChange, Verdict};
 pub use outcome_cache::OutcomeCache;
 pub use promises::{Promises, Recovery, Standing};
+pub use steady_time::SteadyTime;
 pub use voters::Voters;

@@ -205,6 +205,7 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
         must_write: false,
         time: NOW,
         lease_start: NOW,
+        renews_expiry: false,
         skew_ms: 0,
         attempt_age_ms: 60_000,
         dedup_window_ms: 0,

@@ -40,6 +40,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         must_write: true,
         time: WallTime(1),
         lease_start: WallTime(1),
+        renews_expiry: false,
         skew_ms: 0,
         attempt_age_ms: 1,
         dedup_window_ms: 0,

@@ -1,7 +1,8 @@
 //! Transactions beside coordinators that stall, repeat their steps or crash.
 
 use crate::cases::transactions::{
-    crash_of_a_coordinator, executions, postdated_intents, query_beside_unfinished_deletes, stuck_intent,
+    crash_of_a_coordinator, executions, expiry_after_clock_jumps, postdated_intents, query_beside_unfinished_deletes,
+    retries_after_clock_jumps, stuck_intent,
 };
 use crate::seeds::assert_clean;
 
@@ -18,6 +19,16 @@ fn an_intent_that_no_node_can_resolve_is_reported_and_outlasts_tombstone_gc() {
 #[test]
 fn the_intents_from_a_clock_that_was_hours_ahead_are_resolved() {
     assert_clean(postdated_intents);
+}
+
+#[test]
+fn a_retry_after_a_jump_of_the_cluster_time_gets_the_first_outcome() {
+    assert_clean(retries_after_clock_jumps);
+}
+
+#[test]
+fn a_transaction_record_expires_ten_minutes_after_the_last_jump_of_the_cluster_time() {
+    assert_clean(expiry_after_clock_jumps);
 }
 
 #[test]

@@ -31,6 +31,7 @@ use super::table::{retry_window_ms, rules_of};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::{Rank, Ranking, Sickness};
+use crate::limits::TRANSACTION_OUTCOME_KEPT;
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
 use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
@@ -230,6 +231,7 @@ impl<C> Proposer<'_, C> {
             must_write: batch.must_write,
             time,
             lease_start,
+            renews_expiry: false,
             // The clocks of two nodes may each be off by `offset_max`, in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
@@ -237,6 +239,12 @@ impl<C> Proposer<'_, C> {
             shortage: self.shortage(&target, &voters),
             table: None,
         };
+        if target.bucket.holds_transactions() {
+            let now = self.now;
+            let steady_for = self.state().steady_time.observe(now, time, proposal.skew_ms);
+            proposal.renews_expiry =
+                steady_for < TRANSACTION_OUTCOME_KEPT && !failpoints::is_planted(PlantedBug::ExpireOutcomesAfterAJump);
+        }
         if target.bucket.table.is_some() {
             // The target of a busy key passes from batch to batch, and so may have an old schema.
             let bucket = self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket);

@@ -17,7 +17,7 @@ use crate::message::client::RequestError;
 use crate::message::register::AcceptReason;
 use crate::message::transaction::IntentOwner;
 use crate::node::{NodeId, OperationId, ShardId};
-use crate::register::{LeaseClock, Outcome, Round, Stage};
+use crate::register::{LeaseClock, Outcome, Round, Stage, SteadyTime};
 use crate::store::{SliceId, StoredKey};
 use crate::time::{Moment, WallTime};
 
@@ -44,6 +44,8 @@ pub(in crate::coordination) struct Linearizable<C> {
     /// The last reading of the wall clock, and when the reading was taken.
     pub(super) wall: WallTime,
     pub(super) wall_read_at: Moment,
+    /// Only the batches of transaction records give it readings.
+    pub(super) steady_time: SteadyTime,
 }
 
 impl<C> Linearizable<C> {
@@ -62,6 +64,7 @@ impl<C> Linearizable<C> {
             requests: 0,
             wall: WallTime::default(),
             wall_read_at: Moment::default(),
+            steady_time: SteadyTime::default(),
         }
     }
 

@@ -323,6 +323,45 @@ pub fn postdated_intents(seed: u64) -> Simulation {
     cluster(seed).nodes(1).step(millis(8)).client("coordinator", abandon).settles_within(secs(30))
 }
 
+/// The clock of a single node jumps an hour ahead before a retry: while the node runs, and then while it is down.
+/// Returns the request id of the transaction.
+async fn retry_across_clock_jumps(stage: &Stage) -> Result<RequestId, Error> {
+    let (cluster, id) = (&stage.cluster, stage.client.new_request_id());
+    let transaction = stage.client.transact([stage.client.bucket(BANK).item("x").add(1)]).request_id(id);
+    let jump = || Fault::Machine(1, MachineFault::JumpClock(3_600_000));
+    transaction.clone().await?;
+    for faults in [vec![jump()], vec![Fault::Kill(vec![1]), jump(), Fault::Restart(vec![1])]] {
+        for fault in faults {
+            cluster.sleep(secs(1)).await;
+            cluster.inject(cluster.now(), fault);
+        }
+        cluster.sleep(secs(4)).await;
+        transaction.clone().await?;
+        stage.expect("a retry after a jump of the clock", &[("x", 1)]).await?;
+    }
+    Ok(id)
+}
+
+pub fn retries_after_clock_jumps(seed: u64) -> Simulation {
+    let retry = async |cluster| Ok(retry_across_clock_jumps(&Stage::new(cluster, 1).await?).await.map(drop)?);
+    cluster(seed).nodes(1).step(millis(8)).client("alice", retry)
+}
+
+/// A transaction record whose expiry was renewed expires after ten minutes of steady time.
+pub fn expiry_after_clock_jumps(seed: u64) -> Simulation {
+    let wait = async |cluster: Cluster| -> ClientResult {
+        let stage = Stage::new(cluster, 1).await?;
+        let id = retry_across_clock_jumps(&stage).await?;
+        for (wait, total) in [(secs(580), 1), (secs(30), 2)] {
+            stage.cluster.sleep(wait).await;
+            stage.client.transact([stage.client.bucket(BANK).item("x").add(1)]).request_id(id).await?;
+            stage.expect("a retry after a wait", &[("x", total)]).await?;
+        }
+        Ok(())
+    };
+    cluster(seed).nodes(1).step(millis(8)).at_most(secs(800)).client("alice", wait)
+}
+
 /// Clients of two nodes transfer all the time, and one of these nodes crashes.
 pub fn crash_of_a_coordinator(seed: u64) -> Simulation {
     let transfers = async |cluster: Cluster, node: u64| -> ClientResult {

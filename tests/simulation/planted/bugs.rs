@@ -65,6 +65,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::DiscardBeforeAbort, In(cases::transactions::executions)),
     (PlantedBug::DropACommittedRecord, In(cases::transactions::executions)),
     (PlantedBug::ForgetTheOutcome, In(cases::transactions::executions)),
+    (PlantedBug::ExpireOutcomesAfterAJump, In(cases::transactions::retries_after_clock_jumps)),
     (PlantedBug::ForgetAFailedTransaction, In(cases::transactions::executions)),
     (PlantedBug::IgnoreTheDigest, In(cases::transactions::executions)),
     (PlantedBug::ReadPastAnIntent, In(cases::transactions::executions)),
