@@ -204,7 +204,9 @@ async fn until_stopped(
         RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await.map_err(ServeError::from)?;
     // The DynamoDB port's probe, `/health/ready` and a reply on the client port all promise that every port is open.
     let dynamodb = start_port(&config, &runtime, &starting.gateway).await.map_err(ServeError::DynamoDb)?;
-    http.iter().for_each(|http| http.serve(starting.gateway.clone()));
+    if let Some(http) = &http {
+        http.serve(starting.gateway.clone());
+    }
     let node = starting.accept_clients();
     announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), dynamodb.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);

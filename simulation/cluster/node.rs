@@ -160,7 +160,9 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
     let worker = lua_interpreter(&runtime.clock);
     let redis = RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await?;
     let dynamodb = start_port(&config, &runtime, &starting.gateway).await?;
-    http.iter().for_each(|http| http.serve(starting.gateway.clone()));
+    if let Some(http) = &http {
+        http.serve(starting.gateway.clone());
+    }
     let started = starting.accept_clients();
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));

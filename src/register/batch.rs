@@ -35,7 +35,7 @@ pub struct Proposal {
     pub time: WallTime,
     /// The time from which new expiries count: `time`, or later if the pull has shown that the round's clock lags.
     pub lease_start: WallTime,
-    /// For a transaction record: a jump of the time may have made the record due, so its expiry starts anew.
+    /// Whether an expired transaction record gets a new time to live, since a clock jump may have expired the record early.
     pub renews_expiry: bool,
     /// The largest difference between the cluster times of two nodes.
     pub skew_ms: u64,

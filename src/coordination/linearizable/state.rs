@@ -44,7 +44,7 @@ pub(in crate::coordination) struct Linearizable<C> {
     /// The last reading of the wall clock, and when the reading was taken.
     pub(super) wall: WallTime,
     pub(super) wall_read_at: Moment,
-    /// Only the batches of transaction records give it readings.
+    /// Detects clock jumps. Only the batches of transaction records update `steady_time`.
     pub(super) steady_time: SteadyTime,
 }
 
