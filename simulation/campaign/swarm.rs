@@ -139,8 +139,8 @@ fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulat
         .step(millis(2 << dice.below(3)))
         .configure(move |config| {
             config.ring.partitions = partitions;
-            if is_founded_large {
-                config.cluster.founding_version = PROTOCOL_VERSIONS.max;
+            if !is_founded_large {
+                config.cluster.founding_version = PROTOCOL_VERSIONS.min;
             }
             if has_http {
                 config.listen.http = format!("0.0.0.0:{HTTP_PORT}");

@@ -250,7 +250,7 @@ fn set_addresses(around: &NodeEnvironment, config: &mut Config) {
 }
 
 /// Links notice silence sooner than by default, so that a run sees many broken ones; and there are
-/// more panics than any node in earnest would bear.
+/// more panics than any node in earnest would bear. The cluster begins with the newest version, as a new one does.
 pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
     let addresses = |node, between| {
         let (client, host) = (client_address(&Addresses::default(), node), name(node));
@@ -262,12 +262,13 @@ pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
     let secret: String = SECRET.map(|byte| format!("{byte:02x}")).concat();
     let text = format!(
         "[node]\nid = {}\ndata_dir = \"unused\"\n{own}\n\
-         [cluster]\nid = \"{}\"\nsecret = \"{secret}\"\n\
+         [cluster]\nid = \"{}\"\nsecret = \"{secret}\"\nfounding_version = {}\n\
          members = [{members}]\n[listen]\ninsecure = true\nhttp = \"off\"\n\
          [links]\nidle_timeout_ms = 1000\n[storage]\nkind = \"memory\"\n\
          [supervision]\nrestarts_max = 1000\n",
         NodeId(node).0,
-        CLUSTER
+        CLUSTER,
+        PROTOCOL_VERSIONS.max
     );
     Ok(Config::from_toml(&text)?)
 }

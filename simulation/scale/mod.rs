@@ -17,7 +17,6 @@ use cartwheel::layout::{Layout, Phase, View, partitions_for};
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{JobChange, JobKind};
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::NodeId;
 use cartwheel::ring::{Ring, Target};
 use cartwheel_actors::runtime::Clock;
@@ -136,7 +135,6 @@ impl Run {
             let mut config = config(id, count)?;
             config.links.idle_timeout_ms = 5000;
             config.ring.partitions = partitions_for(count as u32);
-            config.cluster.founding_version = PROTOCOL_VERSIONS.max;
             // The owners of a new cluster have consecutive ids, so the claim keeps them only if the zones take turns.
             let zone = if owners == Owners::Founded { id % ZONES } else { (id - 1) * ZONES / count };
             config.node.zone = format!("zone-{zone}");

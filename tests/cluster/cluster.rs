@@ -79,7 +79,7 @@ pub fn with_nodes<F: Future<Output = ()>>(nodes: usize, test: impl FnOnce(Cluste
     with_clocks(&vec![0; nodes], test);
 }
 
-/// The same, with a node for each of these newest protocol versions.
+/// The same, with a node for each of these newest protocol versions. Only such a cluster begins with version 1.
 pub fn with_versions<F: Future<Output = ()>>(newest: &[u16], test: impl FnOnce(Cluster) -> F) {
     NEWEST_VERSIONS.set(newest.to_vec());
     with_nodes(newest.len(), test);
@@ -279,10 +279,11 @@ fn config(at: usize, ports: &[u16], settings: &str) -> Config {
         format!("{{ id = {}, client = \"127.0.0.1:{client}\", bridge = \"127.0.0.1:{bridge}\" }}", node + 1)
     });
     let members = members.collect::<Vec<_>>().join(", ");
+    let version = if NEWEST_VERSIONS.with_borrow(Vec::is_empty) { PROTOCOL_VERSIONS.max } else { 1 };
     let text = format!(
         "[node]\nid = {}\ndata_dir = \"unused\"\n\
          [cluster]\nid = \"{}\"\nsecret = \"000102030405060708090a0b0c0d0e0f\"\n\
-         members = [{members}]\n[storage]\nkind = \"memory\"\n{settings}",
+         founding_version = {version}\nmembers = [{members}]\n[storage]\nkind = \"memory\"\n{settings}",
         NodeId(at as u64 + 1).0,
         ClusterId(7)
     );

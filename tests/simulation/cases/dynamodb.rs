@@ -4,7 +4,6 @@ use std::error::Error;
 
 use cartwheel::health::{Cause, Health, Observations};
 use cartwheel::message::client::{JobChange, JobKind};
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_simulation::history::START;
 use cartwheel_simulation::{
     ClientResult, Cluster, DYNAMODB_PORT, Failure, Fault, Sdk, Simulation, links, millis, secs, table_definition,
@@ -289,7 +288,6 @@ async fn lagging(cluster: &Cluster, nodes: &[u64]) -> Result<Value, Box<dyn Erro
 fn simulation(seed: u64, name: &str) -> Simulation {
     Simulation::from_seed(seed).named(name).step(millis(8)).configure(|config| {
         config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
-        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
         config.ring.partitions = 4;
     })
 }

@@ -11,7 +11,6 @@ const NODES: u64 = 12;
 fn large(seed: u64, name: &str, configure: impl Fn(&mut Config) + 'static) -> Simulation {
     Simulation::from_seed(seed).named(name).nodes(NODES).shards(1).step(millis(8)).at_most(secs(200)).configure(
         move |config| {
-            config.cluster.founding_version = 2;
             config.ring.partitions = 32;
             configure(config);
         },

@@ -72,7 +72,11 @@ pub fn database_of_another_bucket(seed: u64) -> Simulation {
 
 /// The cluster has version 1 until an operator activates version 2.
 pub fn activation_of_lua(seed: u64) -> Simulation {
-    simulation(seed, "Redis scripts before and after the activation").client("alice", |cluster| async move {
+    let simulation = simulation(seed, "Redis scripts before and after the activation").configure(|config| {
+        configure(config);
+        config.cluster.founding_version = 1;
+    });
+    simulation.client("alice", |cluster| async move {
         let known = r#"EVAL "return redis.call('INCRBY', KEYS[1], ARGV[1])" 1 count 2"#;
         let commands = [known, r#"EVAL "return 7" 0"#, "MSET a 1 b 2", "RPUSH list a", "RENAME a c"];
         cluster.until(secs(3)).await;
@@ -93,10 +97,12 @@ async fn locks_won(cluster: &Cluster, node: u64) -> std::io::Result<BTreeSet<usi
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {
-    Simulation::from_seed(seed).named(name).step(millis(8)).configure(|config| {
-        config.listen.redis = format!("0.0.0.0:{REDIS_PORT}");
-        config.ring.partitions = 8;
-    })
+    Simulation::from_seed(seed).named(name).step(millis(8)).configure(configure)
+}
+
+fn configure(config: &mut cartwheel::config::Config) {
+    config.listen.redis = format!("0.0.0.0:{REDIS_PORT}");
+    config.ring.partitions = 8;
 }
 
 /// Fails unless the lines of the replies begin with these texts.

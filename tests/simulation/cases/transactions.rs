@@ -275,7 +275,6 @@ impl Stage {
 
 fn cluster(seed: u64) -> Simulation {
     Simulation::from_seed(seed).nodes(3).configure(|config| {
-        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
         config.ring.partitions = 8;
         config.repair.interval_ms = 400;
         config.repair.max_write_age_ms = 10_000;
@@ -392,7 +391,6 @@ pub fn crash_of_a_coordinator(seed: u64) -> Simulation {
 /// Node 2 misses some puts, and only node 1 accepts their deletes. A query of these two nodes must settle each key.
 pub fn query_beside_unfinished_deletes(seed: u64) -> Simulation {
     let simulation = Simulation::from_seed(seed).nodes(3).configure(|config| {
-        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
         super::without_repair(config);
     });
     simulation.client("reader", async |cluster| {

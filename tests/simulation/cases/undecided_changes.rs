@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::config::Config;
 use cartwheel::message::client::{JobChange, JobKind, StagedChange};
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_client::{Client, MemberChange, MemberState, NodeId};
@@ -15,7 +16,7 @@ const SYNC: Duration = millis(300);
 
 /// The next attempt of an activation finds nodes down.
 pub fn activation(seed: u64) -> Simulation {
-    simulation(seed, "an undecided activation").client("operator", async |cluster| -> ClientResult {
+    before_activation(seed, "an undecided activation").client("operator", async |cluster| -> ClientResult {
         let client = client_of(&cluster, 1).await;
         interrupt_the_next_accept(&cluster, Fault::Kill(vec![2, 3])).await;
         let error = client.upgrade_cluster().await.err().ok_or("a minority has activated a version")?;
@@ -44,7 +45,6 @@ pub fn table_deletion(seed: u64) -> Simulation {
     };
     simulation(seed, "an undecided DeleteTable").client("operator", operator).configure(|config| {
         config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
-        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
     })
 }
 
@@ -71,7 +71,7 @@ pub fn commit_through_a_member(seed: u64) -> Simulation {
 
 /// A commit that moves no partition completes an undecided activation instead of its own epoch.
 pub fn commit_of_zones(seed: u64) -> Simulation {
-    simulation(seed, "a commit after an undecided change").client("operator", async |cluster| -> ClientResult {
+    before_activation(seed, "a commit after an undecided change").client("operator", async |cluster| -> ClientResult {
         let client = client_of(&cluster, 1).await;
         let stage = async |zone: &str| -> ClientResult {
             for node in [1, 2, 3].map(NodeId) {
@@ -97,10 +97,19 @@ pub fn commit_of_zones(seed: u64) -> Simulation {
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {
-    Simulation::from_seed(seed).named(name).step(millis(4)).at(secs(0), Fault::SteadyDisks).configure(|config| {
-        config.ring.partitions = 4;
-        config.gossip.round_ms = 100;
+    Simulation::from_seed(seed).named(name).step(millis(4)).at(secs(0), Fault::SteadyDisks).configure(configure)
+}
+
+fn before_activation(seed: u64, name: &str) -> Simulation {
+    simulation(seed, name).configure(|config| {
+        configure(config);
+        config.cluster.founding_version = 1;
     })
+}
+
+fn configure(config: &mut Config) {
+    config.ring.partitions = 4;
+    config.gossip.round_ms = 100;
 }
 
 pub(super) async fn client_of(cluster: &Cluster, node: u64) -> Client {

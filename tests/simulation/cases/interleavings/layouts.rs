@@ -6,6 +6,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::cluster::StageError;
 use cartwheel::layout::{Epoch, EpochRecord, Layout, LayoutMember, LayoutState, Phase};
 use cartwheel::membership::{Life, Member, MemberList, MemberState, Profile, ProfileVersion, PublishedProfile};
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::IncarnationId;
 use cartwheel::register::FencePurpose;
 use cartwheel::ring::Ring;
@@ -20,7 +21,10 @@ pub const NEW_OWNERS: [[usize; 3]; 3] = [[0, 2, 3], [3, 1, 2], [3, 4, 0]];
 /// Five members, of which the first `n` own the only partition.
 pub fn first_ring(n: u8) -> Arc<Ring> {
     let members = (0..5).map(|node| LayoutMember { node: id(node), client: String::new(), bridge: String::new() });
-    let epoch = Epoch { owners: vec![(0..n.into()).map(id).collect()], ..Epoch::first(members.collect(), 0) };
+    let epoch = Epoch {
+        owners: vec![(0..n.into()).map(id).collect()],
+        ..Epoch::founded(members.collect(), 0, PROTOCOL_VERSIONS.max)
+    };
     ring_of(LayoutState { epoch, phase: Phase::Stable, former: None }, n)
 }
 
