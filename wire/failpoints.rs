@@ -13,7 +13,7 @@ macro_rules! planted_bugs {
     ($($(#[$doc:meta])* $bug:ident,)*) => {
         /// A bug that can be planted.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[repr(u8)]
+        #[repr(u16)]
         pub enum PlantedBug { $($(#[$doc])* $bug,)* }
 
         impl PlantedBug {
@@ -520,20 +520,23 @@ planted_bugs! {
 
 #[cfg(feature = "failpoints")]
 mod planted {
-    use std::sync::atomic::{AtomicU8, Ordering};
+    use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::PlantedBug;
 
-    static PLANTED: AtomicU8 = AtomicU8::new(u8::MAX);
+    /// Wider than a bug's number, so that no bug can be taken for none.
+    const NONE: u32 = u32::MAX;
+
+    static PLANTED: AtomicU32 = AtomicU32::new(NONE);
 
     /// Plants a bug in this process, or none.
     pub fn plant(bug: Option<PlantedBug>) {
-        PLANTED.store(bug.map_or(u8::MAX, |bug| bug as u8), Ordering::Relaxed);
+        PLANTED.store(bug.map_or(NONE, |bug| bug as u32), Ordering::Relaxed);
     }
 
     /// Whether the bug is planted.
     pub fn is_planted(bug: PlantedBug) -> bool {
-        PLANTED.load(Ordering::Relaxed) == bug as u8
+        PLANTED.load(Ordering::Relaxed) == bug as u32
     }
 }
 
