@@ -26,6 +26,7 @@
 //!   ├── anti-entropy     repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
 //!   ├── scrub            checksums; finds tombstones          its position in the store
+//!   ├── indexer          the indexes of DynamoDB tables       the progress since its last stored cursor
 //!   ├── extension × m    actors of other crates, on threads of their own
 //!   └── shard × k
 //!       ├── replica      records on their way to the store    unacknowledged writes

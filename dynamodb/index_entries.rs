@@ -5,18 +5,19 @@
 //! 1. A remover reads the entry, then the item, and deletes the entry only if that is unchanged.
 //! 2. Each entry of an item's version is written after that version: the indexer skips only an entry that names it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::client::{Condition, Delete, Got, Operation, QuorumOptions, RequestError};
+use cartwheel::message::client::{Condition, Delete, Got, Operation, QuorumOptions, RequestError, Sibling};
 use cartwheel::table::{TableSchema, revision_of_index};
 use cartwheel_items::{Item, decode_item};
+use tokio::time::Instant;
 
 use crate::errors::undecodable;
-use crate::keys::{entry_keys, parse_entry};
+use crate::keys::{entry_keys, parse_entry, partition_part};
 use crate::session::Session;
 
 /// The most items that are read at once, each of up to 400 KiB.
@@ -27,17 +28,25 @@ pub type Entry = (Bytes, u64);
 
 pub struct IndexEntries<'a> {
     session: Session<'a>,
-    table: &'a str,
+    table: &'a Bucket,
     schema: &'a TableSchema,
     pub bucket: String,
 }
 
-/// The items of some entries, in the order of the entries.
+/// The item that an entry names, which may have another index key by now.
+pub struct NamedItem {
+    pub entry: Bytes,
+    pub key: Bytes,
+    pub stored: Bytes,
+    pub item: Item,
+}
+
+/// The entries that their items don't need.
 #[derive(Default)]
-pub struct Resolved {
-    /// Each item as it is stored.
-    pub items: Vec<Bytes>,
-    pub stale: Vec<Entry>,
+pub struct Stale {
+    /// The entries whose items have another sort key in the same partition key.
+    pub moved: Vec<Entry>,
+    pub others: Vec<Entry>,
 }
 
 pub fn decoded(value: &[u8]) -> Result<Item, RequestError> {
@@ -50,7 +59,7 @@ pub fn item_of(got: &Got) -> Result<Option<Item>, RequestError> {
 
 impl<'a> IndexEntries<'a> {
     pub fn new(session: &Session<'a>, table: &'a Bucket, schema: &'a TableSchema) -> Self {
-        Self { session: session.as_node(), table: &table.name, schema, bucket: table.indexes_name() }
+        Self { session: session.as_node(), table, schema, bucket: table.indexes_name() }
     }
 
     pub async fn add(&self, entries: Vec<Entry>) -> Result<(), RequestError> {
@@ -90,33 +99,56 @@ impl<'a> IndexEntries<'a> {
         Ok(entries.filter(|(_, version)| *version > 0).collect())
     }
 
-    /// Gets the items of up to [`ITEMS_AT_ONCE`] entries, which were read before.
-    pub async fn resolve(&self, entries: &[Entry]) -> Result<Resolved, RequestError> {
-        let keys = Vec::from_iter(entries.iter().filter_map(|(entry, _)| Some(parse_entry(entry)?.1)));
-        let stored = self.session.as_node().get_all(self.table, keys.clone()).await?;
-        // An item that has moved may have two of these entries, and must match only one.
+    /// Gets the items of up to [`ITEMS_AT_ONCE`] entries, which were read before. Passes each entry's item to `take`, and
+    /// adds the entries that are not needed to `stale`.
+    pub async fn resolve(
+        &self,
+        entries: &[Entry],
+        stale: &mut Stale,
+        mut take: impl FnMut(NamedItem),
+    ) -> Result<(), RequestError> {
+        let keys = BTreeSet::from_iter(entries.iter().filter_map(|(entry, _)| Some(parse_entry(entry)?.1)));
+        let stored = self.session.as_node().get_all(&self.table.name, keys.iter().cloned().collect()).await?;
         let stored = BTreeMap::from_iter(keys.into_iter().zip(stored));
-        let mut resolved = Resolved::default();
         for entry in entries {
-            if let Some((index, key)) = parse_entry(&entry.0) {
-                // This node has not heard of the entry's index yet.
-                if revision_of_index(index) > self.schema.revision {
-                    continue;
-                }
-                if let Some(item) = stored.get(&key).and_then(|got| got.values.first()) {
-                    let is_needed = entry_keys(self.schema, &key, &decoded(&item.value)?).contains(&entry.0);
-                    if is_needed || failpoints::is_planted(PlantedBug::TrustAnIndexEntry) {
-                        resolved.items.push(item.value.clone());
-                        continue;
-                    }
+            let Some((index, key)) = parse_entry(&entry.0) else {
+                stale.others.push(entry.clone());
+                continue;
+            };
+            // This node has not heard of the entry's index yet.
+            if revision_of_index(index) > self.schema.revision {
+                continue;
+            }
+            let Some(Sibling { value, .. }) = stored.get(&key).and_then(|got| got.values.first()) else {
+                stale.others.push(entry.clone());
+                continue;
+            };
+            let item = decoded(value)?;
+            let needed = entry_keys(self.schema, &key, &item);
+            if !needed.contains(&entry.0) {
+                if needed.iter().any(|present| partition_part(present) == partition_part(&entry.0)) {
+                    stale.moved.push(entry.clone());
+                } else {
+                    stale.others.push(entry.clone());
                 }
             }
-            resolved.stale.push(entry.clone());
+            take(NamedItem { entry: entry.0.clone(), key, stored: value.clone(), item });
         }
-        Ok(resolved)
+        Ok(())
     }
 
-    /// Deletes the entries that [`Self::resolve`] has found stale, unless they were written since their read.
+    /// Deletes stale entries: those of moved items after their grace period, and the others now.
+    pub async fn remove(&self, Stale { mut moved, mut others }: Stale) -> Result<(), RequestError> {
+        if failpoints::is_planted(PlantedBug::RemoveAMovedEntryAtOnce) {
+            others.append(&mut moved);
+        }
+        if !moved.is_empty() {
+            self.session.moved.add(self.table.id, moved, Instant::now());
+        }
+        self.delete(others).await
+    }
+
+    /// Deletes entries that [`Self::resolve`] has found stale, unless they were written since their read.
     pub async fn delete(&self, stale: Vec<Entry>) -> Result<(), RequestError> {
         let mut deletes = Vec::with_capacity(stale.len());
         for (key, version) in stale {
@@ -142,14 +174,12 @@ impl<'a> IndexEntries<'a> {
         Ok(())
     }
 
-    /// Deletes those of these entries that are stale, and returns their number.
-    pub async fn remove_stale(&self, keys: Vec<Bytes>) -> Result<usize, RequestError> {
-        let mut stale = Vec::new();
+    /// Those of these entries that exist, and are stale.
+    pub async fn find_stale(&self, keys: Vec<Bytes>) -> Result<Stale, RequestError> {
+        let mut stale = Stale::default();
         for entries in self.read(keys).await?.chunks(ITEMS_AT_ONCE) {
-            stale.extend(self.resolve(entries).await?.stale);
+            self.resolve(entries, &mut stale, drop).await?;
         }
-        let count = stale.len();
-        self.delete(stale).await?;
-        Ok(count)
+        Ok(stale)
     }
 }

@@ -150,6 +150,11 @@ impl KeyRange {
     }
 }
 
+/// The part of a key before its sort key.
+pub fn partition_part(key: &[u8]) -> &[u8] {
+    split_key(key).map_or(key, |(partition, _)| partition)
+}
+
 /// The part of a key after its partition key.
 pub fn sort_part(key: &[u8]) -> &[u8] {
     split_key(key).map_or(&[], |(_, sort)| sort)

@@ -10,9 +10,11 @@
 mod authentication;
 mod errors;
 mod index_entries;
+mod index_page;
 mod indexer;
 mod invocation;
 mod keys;
+mod moved_entries;
 mod port;
 mod reads;
 mod rules;
@@ -25,5 +27,6 @@ mod writes;
 pub use indexer::{is_indexer_position, start_indexer};
 pub use invocation::command_of;
 pub use keys::{entry_keys, item_key};
+pub use moved_entries::MovedEntries;
 pub use port::start_port;
 pub use rules::item_rules;

@@ -17,6 +17,7 @@ use hyper::{Method, Request, StatusCode};
 
 use crate::authentication::{BODY_LEN_MAX, authenticate};
 use crate::invocation::{Invocation, RefusedAttempts};
+use crate::moved_entries::MovedEntries;
 use crate::session::Session;
 use crate::signature::Signature;
 use crate::store::ClusterStore;
@@ -26,19 +27,21 @@ const JSON: &str = "application/x-amz-json-1.0";
 /// The port may have this many key requests in flight for each shard, over all connections. Further requests wait.
 const REQUESTS_PER_SHARD: usize = 1024;
 
-/// Listens on `listen.dynamodb`; `None` if the port is off.
+/// Listens on `listen.dynamodb`; `None` if the port is off. `moved` is from [`start_indexer`](crate::start_indexer).
 pub async fn start_port(
     config: &Config,
     runtime: &Runtime,
     gateway: &Gateway,
+    moved: MovedEntries,
 ) -> Result<Option<HttpServer>, ListenError> {
     let credits = REQUESTS_PER_SHARD * usize::from(gateway.shards());
-    let port = Port { gateway: gateway.with_credits(credits), refused: SharedStats::default() };
+    let port = Port { gateway: gateway.with_credits(credits), moved, refused: SharedStats::default() };
     HttpServer::start_dynamodb(config, runtime, gateway, Box::new(port)).await
 }
 
 struct Port {
     gateway: Gateway,
+    moved: MovedEntries,
     refused: SharedStats<RefusedAttempts>,
 }
 
@@ -85,7 +88,7 @@ impl Port {
             invocation.is_retry = false;
         }
         let region = Signature::of(head).map_or("us-east-1", |signature| signature.region);
-        let session = Session::new(&self.gateway, caller, &*peer.has_left);
+        let session = Session::new(&self.gateway, &self.moved, caller, &*peer.has_left);
         let reply = run(&ClusterStore { session, invocation, region }, operation, body).await;
         if reply.as_ref().is_err_and(|error| has_had_no_effect(operation, error)) {
             self.refused.lock().note(invocation);

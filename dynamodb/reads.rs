@@ -12,7 +12,8 @@ use cartwheel_dynamodb_api::{Range, Read, Wants};
 use cartwheel_items::{Item, SortCondition, Value, has_key};
 use tokio::time::timeout;
 
-use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, decoded, item_of};
+use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, Stale, decoded, item_of};
+use crate::index_page::IndexPage;
 use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, sort_part};
 use crate::session::Session;
 
@@ -67,7 +68,7 @@ fn grown(limit: u32) -> u32 {
     LIST_LIMIT_MAX.min(4 * limit)
 }
 
-impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
+impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
     pub async fn run(mut self) -> Result<(), RequestError> {
         match (self.read.range, self.read.index) {
             (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await,
@@ -125,19 +126,52 @@ impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
 
     async fn query_global(
         &mut self,
-        index: &Index,
+        index: &'a Index,
         partition: &Value,
         range: KeyRange,
         reverse: bool,
     ) -> Result<(), RequestError> {
         let entries = IndexEntries::new(&self.session, self.bucket, &self.read.table.schema);
+        let mut page = self.index_page(index, range.clone());
         let mut pages = Pages::new(&entries.bucket, entry_partition(index, partition), range, reverse, self.limit());
-        let mut take = |item: Item| {
-            if item.get(&index.key.partition.name) == Some(partition) { (self.take)(item) } else { Wants::More }
-        };
-        while let Some(page) = pages.next(&self.session).await? {
-            let page = Vec::from_iter(page.into_iter().map(|entry| (entry.key, entry.got.version.unwrap_or(0))));
-            if take_items_of(&entries, &page, &mut take).await? == Wants::NoMore {
+        while !page.is_full()
+            && let Some(listed) = pages.next(&self.session).await?
+        {
+            let listed = Vec::from_iter(listed.into_iter().map(|entry| (entry.key, entry.got.version.unwrap_or(0))));
+            self.fill(&mut page, &entries, &listed).await?;
+        }
+        self.take_page(page)
+    }
+
+    fn index_page(&self, index: &'a Index, keys: KeyRange) -> IndexPage<'a> {
+        IndexPage::new(&self.read.table.schema, index, self.read.range, keys, self.read.limit)
+    }
+
+    /// Adds the items of the next entries to a page, until it is full.
+    async fn fill(
+        &self,
+        page: &mut IndexPage<'_>,
+        entries: &IndexEntries<'_>,
+        listed: &[Entry],
+    ) -> Result<(), RequestError> {
+        let mut stale = Stale::default();
+        for some in listed.chunks(ITEMS_AT_ONCE) {
+            entries.resolve(some, &mut stale, |item| self.session.held.add(page.add(item))).await?;
+            if let Some((last, _)) = some.last() {
+                page.pass(last);
+            }
+            if page.is_full() {
+                break;
+            }
+        }
+        // The indexer's sweep removes the entries that stay.
+        let _ = timeout(REMOVAL_TIME, entries.remove(stale)).await;
+        Ok(())
+    }
+
+    fn take_page(&mut self, page: IndexPage<'_>) -> Result<(), RequestError> {
+        for stored in page.into_items() {
+            if (self.take)(decoded(&stored)?) == Wants::NoMore {
                 break;
             }
         }
@@ -194,6 +228,7 @@ impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
         if range.is_empty() {
             return Ok(());
         }
+        let mut index_page = global.map(|index| self.index_page(index, range.clone()));
         let mut scan = Scan {
             bucket: if global.is_some() { entries.bucket.clone() } else { self.bucket.name.clone() },
             start: range.start.into(),
@@ -203,12 +238,15 @@ impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
         };
         loop {
             let page = self.session.scan(&scan).await?;
-            let wants = match global {
-                Some(_) => take_items_of(&entries, &entries.read(page.keys).await?, &mut self.take).await?,
-                None => self.take_items(&page.keys).await?,
+            let is_full = match &mut index_page {
+                Some(index_page) => {
+                    self.fill(index_page, &entries, &entries.read(page.keys).await?).await?;
+                    index_page.is_full()
+                }
+                None => self.take_items(&page.keys).await? == Wants::NoMore,
             };
-            if wants == Wants::NoMore || page.next.is_empty() {
-                return Ok(());
+            if is_full || page.next.is_empty() {
+                return index_page.map_or(Ok(()), |index_page| self.take_page(index_page));
             }
             scan.cursor = page.next;
             scan.limit = grown(scan.limit);
@@ -228,26 +266,4 @@ impl<F: FnMut(Item) -> Wants> Reader<'_, F> {
         }
         Ok(Wants::More)
     }
-}
-
-async fn take_items_of(
-    entries: &IndexEntries<'_>,
-    page: &[Entry],
-    take: &mut impl FnMut(Item) -> Wants,
-) -> Result<Wants, RequestError> {
-    let mut stale = Vec::new();
-    let mut wants = Wants::More;
-    'page: for some in page.chunks(ITEMS_AT_ONCE) {
-        let resolved = entries.resolve(some).await?;
-        stale.extend(resolved.stale);
-        for value in resolved.items {
-            wants = take(decoded(&value)?);
-            if wants == Wants::NoMore {
-                break 'page;
-            }
-        }
-    }
-    // The indexer's sweep removes the entries that stay.
-    let _ = timeout(REMOVAL_TIME, entries.delete(stale)).await;
-    Ok(wants)
 }

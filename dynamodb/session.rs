@@ -18,6 +18,7 @@ use cartwheel_actors::{Caller, Gateway};
 use tokio::time::{Instant, sleep};
 
 use crate::errors::in_doubt;
+use crate::moved_entries::MovedEntries;
 
 /// The time after which a request is not sent again.
 const HOLD_TIME: Duration = Duration::from_secs(5);
@@ -39,6 +40,7 @@ pub const DEFAULT_TIMEOUT: u32 = 0;
 
 pub struct Session<'a> {
     pub gateway: &'a Gateway,
+    pub moved: &'a MovedEntries,
     pub caller: Caller,
     /// The memory of the replies.
     pub held: Arc<Reservation>,
@@ -100,14 +102,14 @@ impl Hold {
 }
 
 impl<'a> Session<'a> {
-    pub fn new(gateway: &'a Gateway, caller: Caller, has_left: &'a dyn Fn() -> bool) -> Self {
-        Self { gateway, held: Arc::new(caller.account().hold(0)), caller, has_left, has_token: false }
+    pub fn new(gateway: &'a Gateway, moved: &'a MovedEntries, caller: Caller, has_left: &'a dyn Fn() -> bool) -> Self {
+        Self { gateway, moved, held: Arc::new(caller.account().hold(0)), caller, has_left, has_token: false }
     }
 
     /// A session for work on the caller's behalf, without its roles and rate limits. Its replies count for the caller
     /// until it is dropped.
     pub fn as_node(&self) -> Self {
-        Self { has_token: true, ..Self::new(self.gateway, self.caller.as_node(), &|| false) }
+        Self { has_token: true, ..Self::new(self.gateway, self.moved, self.caller.as_node(), &|| false) }
     }
 
     /// Refuses a write whose client has disconnected, and may have sent a later write.

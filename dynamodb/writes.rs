@@ -209,7 +209,8 @@ impl IndexUpdate {
         for (key, got) in self.retried.iter().zip(stored) {
             self.added.extend(entries.needed_by(key, &got)?);
         }
-        let (added, removed) = join(entries.add(self.added), entries.remove_stale(self.removed)).await;
+        let removal = async { entries.remove(entries.find_stale(self.removed).await?).await };
+        let (added, removed) = join(entries.add(self.added), removal).await;
         removed.and(added)
     }
 }

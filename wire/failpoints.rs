@@ -516,6 +516,10 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
+    /// A page of a global index lacks an item that has left the index key of its entry.
+    DropAMovedItem,
+    /// The old entry of an item that has a new index sort key is deleted at once.
+    RemoveAMovedEntryAtOnce,
 }
 
 #[cfg(feature = "failpoints")]

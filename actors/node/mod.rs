@@ -22,11 +22,12 @@ use cartwheel::node::StoreId;
 use cartwheel::register::ItemRules;
 
 use crate::HostFacts;
+use crate::background::JobActor;
 use crate::bridge::Upkeep;
 use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_refusal};
 use crate::extension::{Extension, Registered};
 use crate::runtime::read_metadata;
-use crate::runtime::{Listener, Runtime};
+use crate::runtime::{Listener, Mailbox, Runtime};
 use crate::server::{Drain, Gateway, Stage, accept_frames};
 use crate::supervision::Supervision;
 use parts::{Mailboxes, NodeParts};
@@ -181,6 +182,17 @@ pub struct Starting {
 }
 
 impl Starting {
+    /// Starts a supervised job of another crate, on a thread that serves no shard. After a panic, `run` is called again.
+    pub fn start_job<Run>(&self, name: &'static str, run: impl Fn() -> Run + Send + Unpin + 'static)
+    where
+        Run: Future<Output = ()> + 'static,
+    {
+        let supervision = Arc::clone(&self.parts.supervision);
+        let start = move || supervision.start(name, Mailbox::new(), JobActor(run));
+        // No extension can have this name.
+        self.parts.options.runtime.shards.run_extension("@jobs", Box::new(start));
+    }
+
     /// Serves the client port, beginning with the connections in its backlog.
     pub fn accept_clients(self) -> Node {
         let Self { gateway, parts, client, bridge_address } = self;

@@ -198,12 +198,12 @@ async fn until_stopped(
         begun = node::begin(options) => begun.map_err(ServeError::from)?,
         reason = stopping.reason() => return Ok(reason),
     };
-    start_indexer(&runtime, &starting.gateway);
+    let moved = start_indexer(&runtime, &starting);
     let worker = Arc::new(ScriptWorker::new(Arc::clone(&runtime.clock)));
     let redis =
         RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await.map_err(ServeError::from)?;
     // The DynamoDB port's probe, `/health/ready` and a reply on the client port all promise that every port is open.
-    let dynamodb = start_port(&config, &runtime, &starting.gateway).await.map_err(ServeError::DynamoDb)?;
+    let dynamodb = start_port(&config, &runtime, &starting.gateway, moved).await.map_err(ServeError::DynamoDb)?;
     if let Some(http) = &http {
         http.serve(starting.gateway.clone());
     }

@@ -30,4 +30,5 @@ mod update_table;
 
 pub use error::{Error, ErrorName};
 pub use operations::{OPERATIONS, Operation, run};
+pub use page::MAX_PAGE_BYTES;
 pub use store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants};

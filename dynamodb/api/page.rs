@@ -16,7 +16,7 @@ use crate::store::{Access, Range, Read, Store, Table, Wants};
 use crate::table_names;
 
 /// Of the items before the filter. The item that reaches it is the last of its page.
-const MAX_PAGE_BYTES: usize = 1 << 20;
+pub const MAX_PAGE_BYTES: usize = 1 << 20;
 /// The bytes that the filter may look at before a page ends early.
 const MAX_PAGE_WORK: usize = 64 << 20;
 

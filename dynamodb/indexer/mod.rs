@@ -14,13 +14,19 @@ use std::time::Duration;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::LaggingIndexes;
 use cartwheel::ring::Ring;
+use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel::time::Moment;
 use cartwheel_actors::Gateway;
+use cartwheel_actors::node::Starting;
 use cartwheel_actors::runtime::{Clock, Runtime};
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+use crate::index_entries::IndexEntries;
+use crate::moved_entries::MovedEntries;
+use crate::session::Session;
 pub use position::is_indexer_position;
 use schedule::Schedule;
 use visit::{Progress, visit};
@@ -31,28 +37,54 @@ const REQUESTS_MAX: usize = 1024;
 /// The time between two looks at the schedule.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The time between two looks at which members are up, and after a panic.
+/// The time between two looks at which members are fit.
 const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The lag from which `health` names a table, and the most tables that it names for one node.
 const LAG_MAX: Duration = Duration::from_secs(30);
 const LAGGING_MAX: usize = 16;
 
+/// The most entries of moved items that are deleted at once.
+const DELETES_AT_ONCE: usize = 256;
+
 /// Starts the indexer of a node, on a thread of its own. Every node needs one, whether or not it serves the API.
-pub fn start_indexer(runtime: &Runtime, gateway: &Gateway) {
-    let gateway = gateway.with_credits(REQUESTS_MAX);
+pub fn start_indexer(runtime: &Runtime, node: &Starting) -> MovedEntries {
+    let gateway = node.gateway.with_credits(REQUESTS_MAX);
     let clock = Arc::clone(&runtime.clock);
-    let supervise = move || async move {
-        // A restart loses only the progress since the last stored cursor.
-        while actix_rt::spawn(run(gateway.clone(), Arc::clone(&clock))).await.is_err_and(|error| error.is_panic()) {
-            tracing::error!("the indexer has panicked, and restarts");
-            sleep(ASSIGNMENT_INTERVAL).await;
+    let moved = MovedEntries::default();
+    let shared = moved.clone();
+    // A restart loses only the progress since the last stored cursor.
+    node.start_job("indexer", move || {
+        let (gateway, moved, clock) = (gateway.clone(), moved.clone(), Arc::clone(&clock));
+        async move {
+            let session = Session::new(&gateway, &moved, gateway.own_caller(), &|| false).as_node();
+            join(run(&session, &*clock), delete_moved_entries(&session)).await;
         }
-    };
-    runtime.shards.run_extension("@indexer", Box::new(move || drop(actix_rt::spawn(supervise()))));
+    });
+    shared
 }
 
-async fn run(gateway: Gateway, clock: Arc<dyn Clock>) {
+/// Deletes the entries that this node has queued, also those of other nodes' tables.
+async fn delete_moved_entries(session: &Session<'_>) {
+    loop {
+        let ring = session.gateway.ring();
+        let due = session.moved.take_due(Instant::now(), DELETES_AT_ONCE);
+        if due.is_empty() {
+            if ring.bucket(TABLES_BUCKET).is_ok() { sleep(TICK).await } else { session.gateway.ring_after(&ring).await }
+        }
+        for (table, entries) in due {
+            if let Some(bucket) = ring.bucket_of(table)
+                && let Some(schema) = &bucket.table
+                && let Err(error) = IndexEntries::new(&session.as_node(), bucket, schema).delete(entries).await
+            {
+                tracing::debug!(table = bucket.name, %error, "the indexer has left stale entries to its sweep");
+            }
+        }
+    }
+}
+
+async fn run(session: &Session<'_>, clock: &dyn Clock) {
+    let gateway = session.gateway;
     let mut schedule = Schedule::default();
     let mut resting = BTreeMap::<BucketId, Progress>::new();
     let mut visits = FuturesUnordered::new();
@@ -66,17 +98,16 @@ async fn run(gateway: Gateway, clock: Arc<dyn Clock>) {
             assign_at = now.after(ASSIGNMENT_INTERVAL);
             let mut tables = followed(&ring);
             has_tables = !tables.is_empty();
-            keep_own(&mut tables, &ring, &gateway);
+            keep_own(&mut tables, &ring, gateway);
             resting.retain(|table, _| tables.contains_key(table));
             schedule.assign(&tables, now);
-            publish(&gateway, &ring, &schedule, now);
+            publish(gateway, &ring, &schedule, now);
         }
         while visits.len() < VISITS_AT_ONCE
             && let Some((table, sweeps)) = schedule.begin(now)
         {
             let mut progress = resting.remove(&table).unwrap_or_default();
-            let gateway = &gateway;
-            visits.push(async move { (table, visit(gateway, table, &mut progress, sweeps).await, progress) });
+            visits.push(async move { (table, visit(session, table, &mut progress, sweeps).await, progress) });
         }
         tokio::select! {
             biased;

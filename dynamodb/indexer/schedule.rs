@@ -23,7 +23,7 @@ const SWEEP_REST: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug)]
 pub struct Visited {
     pub is_caught_up: bool,
-    /// Whether items have changed, or a backfill waits for its end.
+    /// Whether items have changed, stale entries wait for their removal, or a backfill waits for its end.
     pub is_active: bool,
     pub swept: Option<Swept>,
 }

@@ -12,7 +12,6 @@ use cartwheel::message::client::{Event, Expiry, Operation, Put, RequestError, Sc
 use cartwheel::register::ItemReply;
 use cartwheel::table::TableSchema;
 use cartwheel::table_buckets::TABLES_BUCKET;
-use cartwheel_actors::Gateway;
 use cartwheel_dynamodb_api::Table;
 use tokio::time::Instant;
 
@@ -56,14 +55,17 @@ struct Visit<'a> {
     /// The items and entries that the visit has read, and their bytes.
     records: u32,
     bytes: usize,
+    /// Whether the sweep has left entries to their grace period. A later sweep must check that they are gone.
+    has_met_moves: bool,
 }
 
 pub async fn visit(
-    gateway: &Gateway,
+    session: &Session<'_>,
     id: BucketId,
     progress: &mut Progress,
     sweeps: bool,
 ) -> Result<Visited, RequestError> {
+    let gateway = session.gateway;
     let permit = gateway
         .admit_indexer()
         .await
@@ -71,8 +73,9 @@ pub async fn visit(
     let deleted = || RequestError::UnknownBucket { name: format!("id {}", id.0) };
     let bucket = gateway.ring().bucket_of(id).cloned().ok_or_else(deleted)?;
     let table = table_of(&bucket).ok_or_else(deleted)?;
-    let session = Session::new(gateway, gateway.own_caller(), &|| false).as_node();
-    let mut visit = Visit { session, bucket: &bucket, table: &table, progress, records: 0, bytes: 0 };
+    let session = session.as_node();
+    let mut visit =
+        Visit { session, bucket: &bucket, table: &table, progress, records: 0, bytes: 0, has_met_moves: false };
     let mut swept = None;
     if sweeps {
         // Stale entries are invisible, so a failed sweep must not hold up the repair.
@@ -84,7 +87,8 @@ pub async fn visit(
     let followed = visit.follow().await;
     let outcome = Delivered { tried: visit.records, delivered: visit.records };
     permit.finish(StepReport { outcome, bytes: visit.bytes as u64, delay_factor: 1, ..StepReport::default() });
-    Ok(Visited { swept, ..followed? })
+    let followed = followed?;
+    Ok(Visited { swept, is_active: followed.is_active || visit.has_met_moves, ..followed })
 }
 
 impl Visit<'_> {
@@ -226,7 +230,10 @@ impl Visit<'_> {
         let listed = page.keys.len();
         self.records += listed as u32;
         self.bytes += page.keys.iter().map(Bytes::len).sum::<usize>();
-        let stale = entries.remove_stale(page.keys).await?;
+        let found = entries.find_stale(page.keys).await?;
+        let stale = found.others.len();
+        self.has_met_moves = !found.moved.is_empty();
+        entries.remove(found).await?;
         self.progress.sweep_cursor = page.next;
         if self.progress.sweep_cursor.is_empty() {
             return Ok(Swept::ToTheEnd);

@@ -156,10 +156,10 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
         }
         begun => begun?,
     };
-    start_indexer(&runtime, &starting.gateway);
+    let moved = start_indexer(&runtime, &starting);
     let worker = lua_interpreter(&runtime.clock);
     let redis = RespServer::start(&config, runtime.clone(), &starting.gateway, worker).await?;
-    let dynamodb = start_port(&config, &runtime, &starting.gateway).await?;
+    let dynamodb = start_port(&config, &runtime, &starting.gateway, moved).await?;
     if let Some(http) = &http {
         http.serve(starting.gateway.clone());
     }

@@ -160,6 +160,7 @@ fn told(actor: &str) -> &'static str {
         "gossip" => "a panic of the gossip",
         "clock watch" => "a panic of the clock watch",
         "monitor" => "a panic of the monitor",
+        "indexer" => "a panic of the indexer",
         _ => "a panic of another actor",
     }
 }

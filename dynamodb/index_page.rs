@@ -1,0 +1,158 @@
+//! The items of one page of a global index (docs/DYNAMODB.md, "How an index stays right").
+//!
+//! An entry only names an item. The item's place in the page is the index key that the item has when it is read, which
+//! may be before or after the entry, so no item is passed on until the page is complete.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::table::{Index, IndexProjection, TableSchema};
+use cartwheel_dynamodb_api::{MAX_PAGE_BYTES, Range};
+use cartwheel_items::{encode_item, is_projected, item_size};
+
+use crate::index_entries::NamedItem;
+use crate::keys::{KeyRange, entry_key, sort_part};
+
+pub struct IndexPage<'a> {
+    schema: &'a TableSchema,
+    index: &'a Index,
+    range: Range<'a>,
+    /// The sort keys of a query's entries, or the whole keys of a scan's entries.
+    keys: KeyRange,
+    limit: usize,
+    /// The keys of the items in `passed` and `ahead`.
+    found: BTreeSet<Bytes>,
+    /// The items up to the last entry that was read, by the keys of their present entries.
+    passed: BTreeMap<Bytes, Bytes>,
+    passed_bytes: usize,
+    /// The items that have moved beyond the last entry that was read, with their sizes.
+    ahead: BTreeMap<Bytes, (Bytes, usize)>,
+}
+
+impl<'a> IndexPage<'a> {
+    pub fn new(schema: &'a TableSchema, index: &'a Index, range: Range<'a>, keys: KeyRange, limit: usize) -> Self {
+        let (found, passed, ahead) = Default::default();
+        Self { schema, index, range, keys, limit, found, passed, passed_bytes: 0, ahead }
+    }
+
+    /// Adds an item unless it is outside the range, or in the page already. Returns the bytes that the page keeps of it.
+    pub fn add(&mut self, NamedItem { entry, key, mut stored, mut item }: NamedItem) -> usize {
+        let mut place = entry_key(self.index, &key, &item);
+        if failpoints::is_planted(PlantedBug::TrustAnIndexEntry) {
+            place = Some(entry.clone());
+        }
+        let Some(place) = place else {
+            return 0;
+        };
+        let is_in_range = match self.range {
+            // Two partition keys may share the hash in their entries.
+            Range::Query { partition, .. } => {
+                item.get(&self.index.key.partition.name) == Some(partition) && self.keys.contains(sort_part(&place))
+            }
+            Range::Scan { .. } => self.keys.contains(&place),
+        };
+        if !is_in_range || place != entry && failpoints::is_planted(PlantedBug::DropAMovedItem) {
+            return 0;
+        }
+        if !self.found.insert(key) {
+            return 0;
+        }
+        // A page of small projections may have thousands of large items.
+        if self.index.projection != IndexProjection::All {
+            item.retain(|name, _| is_projected(name, self.index, self.schema));
+            stored = encode_item(&item).into();
+        }
+        let len = stored.len();
+        self.ahead.insert(place, (stored, item_size(&item)));
+        len
+    }
+
+    /// Notes that the items of all entries up to this one were added.
+    pub fn pass(&mut self, entry: &Bytes) {
+        let is_reversed = self.is_reversed();
+        while let Some(next) = if is_reversed { self.ahead.last_entry() } else { self.ahead.first_entry() } {
+            let is_passed = if is_reversed { next.key() >= entry } else { next.key() <= entry };
+            if !is_passed {
+                return;
+            }
+            let (place, (stored, size)) = next.remove_entry();
+            self.passed_bytes += size;
+            self.passed.insert(place, stored);
+        }
+    }
+
+    /// Whether the page ends at or before the last entry that was read.
+    pub fn is_full(&self) -> bool {
+        self.passed.len() >= self.limit || self.passed_bytes >= MAX_PAGE_BYTES
+    }
+
+    /// The encoded items in the order of the read. The page must be full, or have passed all entries of its range.
+    pub fn into_items(mut self) -> Vec<Bytes> {
+        let is_reversed = self.is_reversed();
+        if !self.is_full() {
+            self.passed.extend(self.ahead.into_iter().map(|(place, (stored, _))| (place, stored)));
+        }
+        let mut items = Vec::from_iter(self.passed.into_values());
+        if is_reversed {
+            items.reverse();
+        }
+        items
+    }
+
+    fn is_reversed(&self) -> bool {
+        matches!(self.range, Range::Query { is_reversed: true, .. })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_items::{Item, SortCondition, Value, decode_item};
+
+    use super::*;
+    use crate::keys::item_key;
+    use crate::keys::tests::schema;
+
+    fn item(name: u8, sort: u8) -> Item {
+        [("p", name), ("s", 0), ("t", sort)].map(|(name, byte)| (name.to_owned(), Value::Binary(vec![byte]))).into()
+    }
+
+    /// Reads entries, each given as an item's name, the sort key of the entry, and the item's present sort key. The
+    /// range is the sort keys below 100.
+    fn names(entries: &[(u8, u8, u8)], limit: usize, is_reversed: bool) -> Vec<u8> {
+        let (schema, partition) = (schema(), Value::Binary(vec![0]));
+        let keys = KeyRange::of_entries(Some(&SortCondition::Less(Value::Binary(vec![100]))));
+        let range = Range::Query { partition: &partition, sort: None, is_reversed };
+        let mut page = IndexPage::new(&schema, &schema.indexes[0], range, keys, limit);
+        for &(name, old, new) in entries {
+            let key = item_key(&schema, &item(name, old)).unwrap();
+            let entry = entry_key(&schema.indexes[0], &key, &item(name, old)).unwrap();
+            let item = item(name, new);
+            page.add(NamedItem { entry: entry.clone(), key, stored: encode_item(&item).into(), item });
+            page.pass(&entry);
+            if page.is_full() {
+                break;
+            }
+        }
+        page.into_items().iter().map(|stored| decode_item(stored).unwrap()["p"].key_bytes().unwrap()[0]).collect()
+    }
+
+    #[test]
+    fn an_item_that_has_moved_is_in_the_page_once_at_its_new_place() {
+        assert_eq!(names(&[(1, 10, 25), (2, 20, 20), (3, 30, 30)], 9, false), [2, 1, 3]);
+        assert_eq!(names(&[(1, 10, 10), (2, 20, 20), (3, 30, 5)], 9, false), [3, 1, 2]);
+        assert_eq!(names(&[(1, 10, 40), (2, 20, 20), (1, 40, 50)], 9, false), [2, 1]);
+        assert_eq!(names(&[(3, 30, 5), (2, 20, 20), (1, 10, 40)], 9, true), [1, 2, 3]);
+    }
+
+    #[test]
+    fn an_item_that_has_moved_ahead_hides_no_item_before_its_new_place() {
+        assert_eq!(names(&[(1, 10, 90), (2, 20, 20), (3, 30, 30), (4, 40, 40)], 2, false), [2, 3]);
+        assert_eq!(names(&[(4, 40, 5), (3, 30, 30), (2, 20, 20)], 1, true), [3]);
+    }
+
+    #[test]
+    fn an_item_that_has_left_the_range_is_not_in_the_page() {
+        assert_eq!(names(&[(1, 10, 200), (2, 20, 20)], 9, false), [2]);
+    }
+}
