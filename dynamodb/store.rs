@@ -131,9 +131,14 @@ impl Store for ClusterStore<'_> {
         outcomes.into_iter().map(|outcome| outcome.map_err(translated)).collect()
     }
 
-    async fn transact(&self, writes: &[(&Table, ItemWrite)], token: ClientToken<'_>) -> Result<Transacted, Error> {
-        let request = token.map_or(self.invocation.request, writes::request_of_token);
-        Box::pin(writes::transact(&self.session, writes, request)).await.map_err(translated)
+    async fn transact(
+        &self,
+        writes: &[(&Table, ItemWrite)],
+        token: Option<ClientToken<'_>>,
+    ) -> Result<Transacted, Error> {
+        let request = token.map_or(self.invocation.request, |token| writes::request_of_token(token.text));
+        let digest = token.map(|token| token.digest);
+        Box::pin(writes::transact(&self.session, writes, request, digest)).await.map_err(translated)
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::key::BucketId;
-use cartwheel::message::client::{ClientReply, ItemAction, Operation, Put, RequestError, Transact, TransactItem};
+use cartwheel::message::client::{
+    ClientReply, ErrorKind, ItemAction, Operation, Put, RequestError, Transact, TransactItem,
+};
 use cartwheel::register::{EntryChanges, ItemReply};
 use cartwheel::version::RequestId;
 use cartwheel_actors::TransactionOutcome;
@@ -73,6 +75,7 @@ pub async fn transact(
     session: &Session<'_>,
     writes: Writes<'_>,
     request: RequestId,
+    canonical_digest: Option<u64>,
 ) -> Result<Transacted, RequestError> {
     let mut items = Vec::with_capacity(writes.len());
     for (table, write) in writes {
@@ -84,7 +87,8 @@ pub async fn transact(
             expiry: None,
         });
     }
-    let TransactionOutcome { committed, item_replies } = decide(session, Transact { items, request }).await;
+    let TransactionOutcome { committed, item_replies } =
+        decide(session, Transact { items, request }, canonical_digest).await;
     let is_replayed = item_replies.is_empty();
     let mut outcomes = vec![None; writes.len()];
     let mut entries = vec![None; writes.len()];
@@ -110,16 +114,20 @@ pub async fn transact(
             Ok(Transacted::Cancelled(reasons(session, writes, outcomes, item as usize).await?))
         }
         Err(RequestError::RequestIdReused) => Ok(Transacted::TokenReused),
+        Err(RequestError::RetryTooLate) => {
+            let message = "the transaction has committed earlier, but a table may have been truncated, deleted or restored since, with or without its writes: read the items before you use a new token";
+            Err(RequestError::Other { kind: ErrorKind::OutcomeUnknown, message: message.to_owned() })
+        }
         Err(error) => Err(error),
     }
 }
 
 /// Sends a transaction until it is decided, or the hold ends.
-async fn decide(session: &Session<'_>, transact: Transact) -> TransactionOutcome {
+async fn decide(session: &Session<'_>, transact: Transact, digest: Option<u64>) -> TransactionOutcome {
     let mut item_replies = Vec::new();
     let attempt = async || {
         session.check_client()?;
-        let outcome = session.gateway.transact_items(&session.caller, transact.clone(), DEFAULT_TIMEOUT).await;
+        let outcome = session.gateway.transact_items(&session.caller, transact.clone(), digest, DEFAULT_TIMEOUT).await;
         item_replies = outcome.item_replies;
         outcome.committed
     };

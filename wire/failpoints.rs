@@ -516,6 +516,8 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
+    /// The retry of a committed transaction succeeds although its buckets were truncated or restored since.
+    ReplayAcrossATruncation,
     /// A page of a global index lacks an item that has left the index key of its entry.
     DropAMovedItem,
     /// The old entry of an item that has a new index sort key is deleted at once.

@@ -109,6 +109,7 @@ impl Routes<'_> {
         Transactions::new(
             Arc::clone(&self.transaction_steps),
             Arc::clone(&self.auth),
+            config.cluster.id,
             config.cluster.secret.clone(),
             &*runtime.entropy,
             millis(config.repair.max_write_age_ms) / 3,

@@ -18,14 +18,21 @@ use crate::bridge::Envelope;
 use crate::runtime::{Account, SharedStats, TableStats};
 
 impl Gateway {
-    /// Runs a transaction on the items of tables. A timeout of zero is the node's default.
-    pub async fn transact_items(&self, caller: &Caller, request: Transact, timeout_ms: u32) -> TransactionOutcome {
+    /// Runs a transaction on the items of tables. A timeout of zero is the node's default. `canonical_digest` is a hash
+    /// of the client's request, if its retries may have other items.
+    pub async fn transact_items(
+        &self,
+        caller: &Caller,
+        request: Transact,
+        canonical_digest: Option<u64>,
+        timeout_ms: u32,
+    ) -> TransactionOutcome {
         let envelope = Envelope {
             authority: Some(Authority { principal: caller.principal.clone(), kind: Transact::KIND, bucket: None }),
             account: Some(Arc::clone(caller.account())),
             ..self.services.envelope(timeout_ms)
         };
-        self.services.transactions.transact_items(request, envelope).await
+        self.services.transactions.transact_items(request, canonical_digest, envelope).await
     }
 
     /// The user who has an access key, and the secrets that the key may have: two while the cluster secret changes.

@@ -16,9 +16,6 @@ use crate::store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, T
 
 /// The segment hash, and the bytes of each key attribute.
 type Position = (u32, Vec<Vec<u8>>);
-/// The writes of a transaction, each with the id of its table.
-type Writes = Vec<(u32, Vec<u8>)>;
-
 struct Stored {
     table: Table,
     items: BTreeMap<Position, Item>,
@@ -29,7 +26,7 @@ struct Stored {
 #[derive(Default)]
 pub struct MemoryStore {
     tables: RefCell<BTreeMap<String, Stored>>,
-    tokens: RefCell<BTreeMap<String, Writes>>,
+    tokens: RefCell<BTreeMap<String, u64>>,
     last_id: Cell<u32>,
     /// The errors of the next gets and writes of items or tags, from the last to the first.
     pub failures: RefCell<Vec<ErrorName>>,
@@ -234,12 +231,15 @@ impl Store for MemoryStore {
         writes.iter().map(apply).collect()
     }
 
-    async fn transact(&self, writes: &[(&Table, ItemWrite)], token: ClientToken<'_>) -> Result<Transacted, Error> {
-        let request: Writes = writes.iter().map(|(table, write)| (table.id, write.encode())).collect();
+    async fn transact(
+        &self,
+        writes: &[(&Table, ItemWrite)],
+        token: Option<ClientToken<'_>>,
+    ) -> Result<Transacted, Error> {
         if let Some(token) = token
-            && let Some(earlier) = self.tokens.borrow().get(token)
+            && let Some(earlier) = self.tokens.borrow().get(token.text)
         {
-            return Ok(if *earlier == request { Transacted::Replayed } else { Transacted::TokenReused });
+            return Ok(if *earlier == token.digest { Transacted::Replayed } else { Transacted::TokenReused });
         }
         let prepared = writes.iter().map(|(table, write)| self.prepare(table, write));
         let (effects, outcomes): (Vec<_>, Vec<_>) = prepared.collect::<Result<_, _>>()?;
@@ -250,7 +250,7 @@ impl Store for MemoryStore {
             self.commit(table, write, effect)?;
         }
         if let Some(token) = token {
-            self.tokens.borrow_mut().insert(token.to_owned(), request);
+            self.tokens.borrow_mut().insert(token.text.to_owned(), token.digest);
         }
         Ok(Transacted::Committed(outcomes))
     }

@@ -68,7 +68,12 @@ pub enum Wants {
 }
 
 /// The `ClientRequestToken` of a transaction.
-pub type ClientToken<'a> = Option<&'a str>;
+#[derive(Clone, Copy, Debug)]
+pub struct ClientToken<'a> {
+    pub text: &'a str,
+    /// A hash of the request. Unlike the encoded writes, it does not depend on the order of JSON members.
+    pub digest: u64,
+}
 
 #[derive(Debug)]
 pub enum Transacted {
@@ -138,5 +143,9 @@ pub trait Store {
     async fn write(&self, writes: &[(&Table, ItemWrite)]) -> Vec<Result<WriteOutcome, Error>>;
 
     /// Applies writes to distinct items, all or none.
-    async fn transact(&self, writes: &[(&Table, ItemWrite)], token: ClientToken<'_>) -> Result<Transacted, Error>;
+    async fn transact(
+        &self,
+        writes: &[(&Table, ItemWrite)],
+        token: Option<ClientToken<'_>>,
+    ) -> Result<Transacted, Error>;
 }

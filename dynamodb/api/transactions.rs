@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorName};
 use crate::expressions::{Verb, Wanted, item_write};
 use crate::reply::{Array, Object};
 use crate::single_items::CONDITION_FAILED;
-use crate::store::{Access, Store, Table, Transacted};
+use crate::store::{Access, ClientToken, Store, Table, Transacted};
 use crate::table_names;
 
 const MAX_ITEMS: usize = 100;
@@ -210,6 +210,7 @@ pub async fn write(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Err
     check_writes(&writes)?;
 
     let mut consumed = Consumed::new(detail);
+    let token = token.map(|text| ClientToken { text, digest: request.canonical_digest() });
     match store.transact(&writes, token).await? {
         Transacted::Committed(outcomes) => {
             for (table, outcome) in tables.iter().zip(&outcomes) {

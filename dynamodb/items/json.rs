@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::invalid::Invalid;
 
@@ -263,6 +264,34 @@ impl<'a> Json<'a> {
                 _ => Err(Invalid::malformed("Unexpected token received from parser")),
             },
             _ => Err(self.is_no("Boolean")),
+        }
+    }
+
+    /// A hash that does not depend on the order of an object's members, or of the elements of a set.
+    pub fn canonical_digest(self) -> u64 {
+        match self.node() {
+            Node::Null => 0,
+            Node::Bool(flag) => xxh3_64_with_seed(&[u8::from(*flag)], 1),
+            Node::Integer(integer) => xxh3_64_with_seed(&integer.to_le_bytes(), 2),
+            Node::Decimal(decimal) => xxh3_64_with_seed(&decimal.to_le_bytes(), 3),
+            Node::Text(text) => xxh3_64_with_seed(text.as_bytes(), 4),
+            Node::Array(_) => self
+                .children()
+                .fold(5, |digest, element| xxh3_64_with_seed(&element.canonical_digest().to_le_bytes(), digest)),
+            Node::Object(_) => {
+                let mut digest: u64 = 6;
+                for (name, value) in self.members().into_iter().flatten() {
+                    let is_set = matches!(name, "SS" | "NS" | "BS") && matches!(value.node(), Node::Array(_));
+                    let of_value = if is_set {
+                        value.children().map(Self::canonical_digest).fold(7, u64::wrapping_add)
+                    } else {
+                        value.canonical_digest()
+                    };
+                    let member = [xxh3_64(name.as_bytes()), of_value].map(u64::to_le_bytes);
+                    digest = digest.wrapping_add(xxh3_64(member.as_flattened()));
+                }
+                digest
+            }
         }
     }
 

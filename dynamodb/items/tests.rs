@@ -194,3 +194,12 @@ fn a_write_with_one_name_twice_does_not_decode() {
         assert_eq!(ItemWrite::decode(&write.encode()).is_some(), decodes);
     }
 }
+
+#[test]
+fn the_canonical_digest_ignores_the_order_of_members_and_of_sets_but_not_of_lists() {
+    let digest = |text: &str| crate::Document::parse(text.as_bytes()).unwrap().root().canonical_digest();
+    let request = digest(r#"{"a": {"SS": ["x", "y"]}, "b": {"L": [1, 2]}}"#);
+    assert_eq!(digest(r#"{"b": {"L": [1, 2]}, "a": {"SS": ["y", "x"]}}"#), request);
+    assert_ne!(digest(r#"{"a": {"SS": ["x", "y"]}, "b": {"L": [2, 1]}}"#), request);
+    assert_ne!(digest(r#"{"b": {"SS": ["x", "y"]}, "a": {"L": [1, 2]}}"#), request);
+}

@@ -13,8 +13,22 @@ use crate::node::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AttemptId {
     pub coordinator: NodeId,
-    /// A random number.
+    /// A fingerprint of the request in the high half, and a random number in the low half. At a coordinator of 1.1.0,
+    /// all bits are random.
     pub number: u64,
+}
+
+impl AttemptId {
+    /// The id of the same coordinator's next attempt.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self { number: self.number >> 32 << 32 | u64::from((self.number as u32).wrapping_add(1)), ..self }
+    }
+
+    /// Whether both attempts are known to have the same request, and to have found the same buckets.
+    pub fn has_fingerprint_of(self, other: Self) -> bool {
+        self.number >> 32 == other.number >> 32
+    }
 }
 
 /// A register. The bucket is named by its id, which a truncation changes.

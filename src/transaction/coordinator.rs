@@ -14,6 +14,7 @@ use crate::message::client::{ErrorKind, ItemResult, RequestError, Sibling};
 use crate::message::transaction::{
     AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply, TransactionRecord,
 };
+use crate::register::Ballot;
 
 /// The outcome of a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +77,7 @@ enum Cleanup {
 type Reply = Result<Committed, RequestError>;
 
 impl Transaction {
-    /// `attempt` has a random number, from which the numbers of later attempts count up.
+    /// `attempt` has a number from [`Plan::attempt_number`], from which the numbers of later attempts count up.
     pub fn new(plan: Plan, record: KeyAddress, attempt: AttemptId) -> Self {
         let mut order = Vec::from_iter(0..plan.items.len());
         order.sort_by_key(|index| (plan.items[*index].bucket.id, &plan.items[*index].item.key));
@@ -193,10 +194,23 @@ impl Transaction {
             _ => return self.give_up(unexpected_reply()),
         };
         let is_own = record.as_ref().is_some_and(|record| record.attempt == self.owner.attempt);
+        let is_same_request =
+            record.as_ref().is_some_and(|record| record.attempt.has_fingerprint_of(self.owner.attempt));
         let digest = self.plan.digest;
         match record {
+            // An earlier attempt has encoded the items differently, and only a `Begin` with its digest replaces it.
+            Some(record) if record.digest != digest && is_same_request => {
+                self.plan.digest = record.digest;
+                self.restart();
+                None
+            }
             Some(record) if record.digest != digest && !failpoints::is_planted(PlantedBug::IgnoreTheDigest) => {
                 self.end(Cleanup::Withdraw, Err(RequestError::RequestIdReused))
+            }
+            Some(TransactionRecord { decision: Some(Decision::Committed { results, .. }), .. })
+                if !is_same_request && self.may_have_lost(&results, version) =>
+            {
+                self.end(Cleanup::Withdraw, Err(RequestError::RetryTooLate))
             }
             Some(TransactionRecord { decision: Some(decision), .. }) => self.decided(decision, is_own),
             Some(_) if is_own && self.phase == Phase::Beginning => {
@@ -222,6 +236,18 @@ impl Transaction {
                 None
             }
         }
+    }
+
+    /// Whether a commit with another fingerprint may be older than one of its buckets. The fingerprint alone does not
+    /// tell, since a coordinator of 1.1.0 writes none. `recorded` is the version of the transaction record.
+    fn may_have_lost(&self, results: &[ItemResult], recorded: u64) -> bool {
+        let mut oldest = recorded;
+        for (planned, result) in self.plan.items.iter().zip(results) {
+            if !planned.item.action.is_check() && result.version > 0 {
+                oldest = oldest.min(result.version);
+            }
+        }
+        Ballot(oldest).round() < self.plan.round_floor && !failpoints::is_planted(PlantedBug::ReplayAcrossATruncation)
     }
 
     fn prepared(&mut self, replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
@@ -295,7 +321,7 @@ impl Transaction {
         self.discards = self.discard_steps();
         self.keys.fill(KeyState::Untouched);
         self.item_replies.clear();
-        self.owner.attempt.number = self.owner.attempt.number.wrapping_add(1);
+        self.owner.attempt = self.owner.attempt.next();
         self.restarts += 1;
         self.phase = Phase::Beginning;
     }

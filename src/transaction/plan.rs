@@ -14,7 +14,10 @@ use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use crate::message::client::{BucketKey, ItemAction, RequestError, TransactItem};
 use crate::message::encode;
 use crate::message::transaction::KeyAddress;
+use crate::node::ClusterId;
+use crate::register::Round;
 use crate::ring::Ring;
+use crate::time::WallTime;
 use crate::version::RequestId;
 
 /// The valid items of a transaction.
@@ -23,6 +26,10 @@ pub struct Plan {
     pub items: Vec<PlannedItem>,
     /// A hash of the items, by which a retry differs from another transaction with the same request id.
     pub(super) digest: u64,
+    /// A hash of the request as its client means it, if retries may have other items; otherwise `digest`.
+    pub canonical_digest: u64,
+    /// Each round below this one has begun before the last creation, truncation or restore of any linearizable bucket.
+    pub(super) round_floor: Round,
 }
 
 #[derive(Clone, Debug)]
@@ -59,7 +66,8 @@ impl Plan {
             }
             planned.push(PlannedItem { bucket, item });
         }
-        Ok(Self { items: planned, digest })
+        let round_floor = Round::at(WallTime(ring.layout().state().epoch.metadata.round_floor_ms));
+        Ok(Self { items: planned, digest, canonical_digest: digest, round_floor })
     }
 
     /// Refuses a transaction without keys, or with too many.
@@ -91,6 +99,14 @@ impl Plan {
     /// A transaction's record is in the keyspace of its items that has the highest rank.
     pub(crate) fn record_rank(keyspace: Keyspace) -> (u8, Keyspace) {
         (keyspace.initial_n(), keyspace)
+    }
+
+    /// The number of a first attempt: 32 bits of `random`, after a fingerprint of the request and of the buckets that it
+    /// has found (TRANSACTIONS.md, rules 11 and 11a). Nodes of 1.1.0 compare the record's digest, so that can't change.
+    pub fn attempt_number(&self, cluster: ClusterId, record: &KeyAddress, random: u32) -> u64 {
+        let buckets = Vec::from_iter(self.items.iter().map(|planned| planned.bucket.id));
+        let fingerprint = xxh3_64(&encode(&(self.canonical_digest, cluster.to_string(), &record.key, buckets)));
+        fingerprint << 32 | u64::from(random)
     }
 
     /// The key of a transaction record. Each user has request ids of their own.

@@ -16,6 +16,7 @@ use cartwheel::message::client::{
     Transacted,
 };
 use cartwheel::message::transaction::{AttemptId, AttemptProbe, IntentOwner, KeyAddress};
+use cartwheel::node::ClusterId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use cartwheel::transaction::{self, Committed, Compared, ContendedKeys, Plan, SnapshotRead, Transaction};
@@ -33,6 +34,7 @@ const CLEANUP_TIME: Duration = Duration::from_secs(5);
 pub struct Transactions {
     steps: Arc<Steps>,
     auth: Arc<Authenticator>,
+    cluster: ClusterId,
     secret: ContextSecret,
     entropy: Locked<Box<dyn Entropy + Send>>,
     contended: Locked<ContendedKeys>,
@@ -85,13 +87,14 @@ impl Transactions {
     pub fn new(
         steps: Arc<Steps>,
         auth: Arc<Authenticator>,
+        cluster: ClusterId,
         secret: ContextSecret,
         entropy: &dyn EntropySource,
         attempt_age_max: Duration,
     ) -> Self {
         let credits = Arc::new(Semaphore::new(TRANSACTION_KEYS_IN_FLIGHT_MAX));
         let entropy = Locked::new(entropy.fork());
-        Self { steps, auth, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
+        Self { steps, auth, cluster, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
     }
 
     pub fn routes(self: &Arc<Self>, router: &mut Router) {
@@ -131,10 +134,18 @@ impl Transactions {
         Ok(Transacted { items: outcome?.results })
     }
 
-    /// Runs a transaction on the items of tables.
-    pub async fn transact_items(self: &Arc<Self>, request: Transact, envelope: Envelope) -> TransactionOutcome {
+    /// Runs a transaction on the items of tables. See [`Plan::canonical_digest`].
+    pub async fn transact_items(
+        self: &Arc<Self>,
+        request: Transact,
+        canonical_digest: Option<u64>,
+        envelope: Envelope,
+    ) -> TransactionOutcome {
         let outcome = match self.admit(request.items, envelope).await {
-            Ok(admitted) => self.commit(admitted, request.request, Transaction::new).await,
+            Ok(mut admitted) => {
+                admitted.plan.canonical_digest = canonical_digest.unwrap_or(admitted.plan.canonical_digest);
+                self.commit(admitted, request.request, Transaction::new).await
+            }
             Err(error) => error.into(),
         };
         self.steps.counters.lock().transactions.count(&outcome.committed);
@@ -286,7 +297,8 @@ impl Transactions {
     fn new_owner(&self, admitted: &Admitted, request: RequestId) -> Result<IntentOwner, RequestError> {
         let bucket = self.steps.shards.ring.read().bucket(&admitted.plan.record_bucket().name)?.id;
         let record = KeyAddress { bucket, key: Plan::record_key(&admitted.principal, request) };
-        let attempt = AttemptId { coordinator: self.steps.shards.node, number: self.entropy.lock().next_u64() };
+        let number = admitted.plan.attempt_number(self.cluster, &record, self.entropy.lock().next_u64() as u32);
+        let attempt = AttemptId { coordinator: self.steps.shards.node, number };
         Ok(IntentOwner { record, attempt })
     }
 }
