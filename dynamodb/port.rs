@@ -90,7 +90,7 @@ impl Port {
         let region = Signature::of(head).map_or("us-east-1", |signature| signature.region);
         let session = Session::new(&self.gateway, &self.moved, caller, &*peer.has_left);
         let reply = run(&ClusterStore { session, invocation, region }, operation, body).await;
-        if reply.as_ref().is_err_and(|error| has_had_no_effect(operation, error)) {
+        if reply.as_ref().is_err_and(has_had_no_effect) {
             self.refused.lock().note(invocation);
         }
         reply
@@ -136,8 +136,8 @@ fn operation_of(head: &Parts) -> &str {
 }
 
 /// Whether an SDK retries after this error, and no part of the attempt was applied.
-fn has_had_no_effect(operation: &str, error: &Error) -> bool {
-    error.name == ErrorName::Throttling || error.name == ErrorName::ServiceUnavailable && operation != "BatchWriteItem"
+fn has_had_no_effect(error: &Error) -> bool {
+    matches!(error.name, ErrorName::Throttling | ErrorName::ServiceUnavailable)
 }
 
 #[cfg(test)]

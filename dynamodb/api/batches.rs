@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_items::{
-    Action, CapacityDetail, Item, ItemWrite, Json, KEY_MISMATCH, Value, Wording, check_key, check_size, echo, read_item,
+    Action, CapacityDetail, Item, ItemWrite, Json, KEY_MISMATCH, Value, Wording, WriteOutcome, check_key, check_size,
+    echo, read_item,
 };
 
 use crate::capacity::{Consumed, Rate, report_collections};
@@ -11,7 +12,6 @@ use crate::constraints::{Member, NAME_PATTERN, Violations, is_valid_name, outsid
 use crate::error::{Error, ErrorName};
 use crate::expressions::{Wanted, mixed_styles};
 use crate::reply::{Array, Object};
-use crate::single_items::attributes_of;
 use crate::store::{Access, Store, StoredItem, Table};
 use crate::table_names::{self, without_arn};
 
@@ -35,16 +35,18 @@ pub fn has_duplicates<'a>(keys: impl Iterator<Item = (&'a Table, &'a Item)>) -> 
     false
 }
 
-/// `None` stands for a throttled item, unless all are throttled. Any other error fails the batch.
+/// `None` stands for an item that has failed. An error of the batch says that no item has succeeded.
 fn processed<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Option<T>>, Error> {
-    let mut errors = results.iter().filter_map(|result| result.as_ref().err());
-    if let Some(error) = errors.clone().find(|error| error.name != ErrorName::Throttling) {
-        return Err(error.clone());
-    }
-    if results.iter().all(Result::is_err)
-        && let Some(error) = errors.next()
-    {
-        return Err(error.clone());
+    if results.iter().all(Result::is_err) {
+        // Only `InternalServerError` admits that a write may have been applied, and no retry cures a lasting error.
+        let rank = |error: &&Error| match error.name {
+            ErrorName::InternalServerError => 0,
+            ErrorName::Throttling | ErrorName::ServiceUnavailable => 2,
+            _ => 1,
+        };
+        if let Some(error) = results.iter().filter_map(|result| result.as_ref().err()).min_by_key(rank) {
+            return Err(error.clone());
+        }
     }
     Ok(results.into_iter().map(Result::ok).collect())
 }
@@ -286,13 +288,18 @@ pub async fn write(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Err
     let writes = Vec::from_iter(tables.iter().zip(writes));
     check_writes(&writes)?;
 
-    let outcomes = processed(store.write(&writes).await)?;
+    let mut results = store.write(&writes).await;
+    for result in &mut results {
+        if let Ok(WriteOutcome::Invalid(invalid)) = result {
+            *result = Err(invalid.clone().into());
+        }
+    }
+    let outcomes = processed(results)?;
     let mut consumed = Consumed::new(detail);
     let mut unprocessed = BTreeMap::<&str, Vec<Json>>::new();
     for ((table, (name, request)), outcome) in tables.iter().zip(sources).zip(outcomes) {
         if let Some(outcome) = outcome {
             consumed.add_write(table, Rate::Standard, &outcome);
-            attributes_of(outcome)?;
         } else {
             unprocessed.entry(name).or_default().push(request);
         }

@@ -143,7 +143,7 @@ fn a_token_applies_its_transaction_once_and_no_other() {
 }
 
 #[test]
-fn throttled_items_of_a_batch_are_unprocessed_unless_all_are() {
+fn failed_items_of_a_batch_are_unprocessed_unless_all_have_failed() {
     let keys = ["a", "b"].map(|sort| item(json!({"k": sort})));
     let puts = keys.clone().map(|key| json!({"PutRequest": {"Item": key}}));
     let gets = |keys: &[Value]| json!({"Keys": keys, "ProjectionExpression": "a"});
@@ -156,7 +156,9 @@ fn throttled_items_of_a_batch_are_unprocessed_unless_all_are() {
             table.0.failures.replace(failures.to_vec());
             table.call(operation, json!({"RequestItems": {"things": all}}))
         };
-        assert_eq!(call(&[ErrorName::Throttling]).unwrap()[member]["things"], first);
+        for error in [ErrorName::Throttling, ErrorName::LimitExceeded, ErrorName::InternalServerError] {
+            assert_eq!(call(&[error]).unwrap()[member]["things"], first);
+        }
         assert_refused(call(&[ErrorName::Throttling; 2]), "ThrottlingException");
         assert_refused(call(&[ErrorName::InternalServerError, ErrorName::Throttling]), "InternalServerError");
     }
