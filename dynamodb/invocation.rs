@@ -32,7 +32,8 @@ impl Invocation {
         if failpoints::is_planted(PlantedBug::IgnoreTheInvocationId) {
             return None;
         }
-        let id = headers.get("amz-sdk-invocation-id")?.as_bytes();
+        // The second name is that of the SDK for PHP.
+        let id = headers.get("amz-sdk-invocation-id").or(headers.get("aws-sdk-invocation-id"))?.as_bytes();
         let attempt = attempt_of(headers).unwrap_or(1);
         Some(Self { request: request_of(user, operation, body, id), attempt, is_retry: attempt > 1 })
     }
@@ -54,8 +55,12 @@ fn request_of(user: &Principal, operation: &str, body: &[u8], invocation_id: &[u
 }
 
 fn attempt_of(headers: &HeaderMap) -> Option<u32> {
-    let fields = headers.get("amz-sdk-request")?.to_str().ok()?;
-    fields.split(';').find_map(|field| field.trim().strip_prefix("attempt="))?.parse().ok()
+    if let Some(fields) = headers.get("amz-sdk-request") {
+        return fields.to_str().ok()?.split(';').find_map(|field| field.trim().strip_prefix("attempt="))?.parse().ok();
+    }
+    // The older headers begin with the number of retries, such as `1/50`.
+    let fields = headers.get("aws-sdk-retry").or(headers.get("amz-sdk-retry"))?.to_str().ok()?;
+    fields.split('/').next()?.parse::<u32>().ok()?.checked_add(1)
 }
 
 /// The attempts that this node has refused before any attempt of their call had an effect. The next attempt counts as
@@ -95,6 +100,15 @@ mod tests {
         assert_eq!(attempt(1, b"a").request, attempt(2, b"a").request);
         assert_ne!(attempt(1, b"a").request, attempt(1, b"b").request);
         assert_eq!([1, 2].map(|number| attempt(number, b"a").is_retry), [false, true]);
+    }
+
+    #[test]
+    fn the_headers_of_the_sdk_for_php_mark_a_retry() {
+        let mut headers = HeaderMap::new();
+        headers.insert("aws-sdk-invocation-id", "id".parse().unwrap());
+        headers.insert("aws-sdk-retry", "1/50".parse().unwrap());
+        let retry = Invocation::of(&headers, &Principal::Anonymous, "PutItem", b"a").unwrap();
+        assert_eq!((retry.request, retry.attempt), (attempt(1, b"a").request, 2));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! AWS Signature Version 4 (IAM User Guide, "Create a signed AWS API request").
 
+use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
 use cartwheel::time::WallTime;
 use cartwheel_dynamodb_api::{Error, ErrorName};
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, DATE};
 use hyper::http::request::Parts;
 use ring::digest::{SHA256, digest};
 use ring::hmac::{self, HMAC_SHA256};
@@ -64,7 +65,8 @@ impl<'a> Signature<'a> {
             }
         }
         let date = date_of(head);
-        let signed_ms = time_of(date).ok_or_else(|| incomplete("'X-Amz-Date' must have the form 20270102T150405Z"))?;
+        let signed_ms =
+            time_of(&date).ok_or_else(|| incomplete("'X-Amz-Date' or 'Date' must have the form 20270102T150405Z"))?;
         if self.scope != format!("{:.8}/{}/dynamodb/aws4_request", date, self.region) {
             let message = "Credential should be scoped to the day of 'X-Amz-Date', and to the service 'dynamodb'";
             return Err(Error::new(ErrorName::InvalidSignature, message));
@@ -133,8 +135,16 @@ fn push_trimmed(request: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
-fn date_of(head: &Parts) -> &str {
-    head.headers.get("x-amz-date").and_then(|date| date.to_str().ok()).unwrap_or_default()
+/// The date of a signature in the basic format of ISO 8601. A client may send it as `Date`, also in the format of HTTP.
+fn date_of(head: &Parts) -> Cow<'_, str> {
+    let header = head.headers.get("x-amz-date").or(head.headers.get(DATE));
+    let date = header.and_then(|date| date.to_str().ok()).unwrap_or_default();
+    if !head.headers.contains_key("x-amz-date")
+        && let Ok(time) = httpdate::parse_http_date(date)
+    {
+        return humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "").into();
+    }
+    date.into()
 }
 
 /// In milliseconds since 1970. The text of a header is ASCII.
