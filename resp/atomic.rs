@@ -273,7 +273,14 @@ impl CommitGroup<'_> {
                 Err(limit) => Err(limit),
             }
         });
-        let (keys, replies) = run.await.inspect_err(|_| gateway.count_refused_command("eval"))?;
+        let (mut keys, replies) = run.await.inspect_err(|_| gateway.count_refused_command("eval"))?;
+        if keys.is_complete()
+            && let Some(failure) = keys.over_limit.take()
+        {
+            return Err(failure.into());
+        }
+        // The next run has the missing keys, and may stay within the limits.
+        keys.over_limit = None;
         member.replies = replies;
         member.used = keys.used_by_last();
         Ok(keys)

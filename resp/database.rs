@@ -257,7 +257,12 @@ impl<'a> Database<'a> {
                 committed.replies.pop().unwrap_or_default()
             }
             Err(NotCommitted::Touched) => Reply::NilArray,
-            Err(NotCommitted::Failed(failure)) => Reply::Error(failure),
+            Err(NotCommitted::Failed(failure)) => {
+                if failure.is_over_a_limit() {
+                    self.gateway.count_refused_command("eval");
+                }
+                Reply::Error(failure)
+            }
             Err(NotCommitted::TooLarge(cause)) => {
                 self.gateway.count_refused_command("eval");
                 Reply::Error(
@@ -271,6 +276,10 @@ impl<'a> Database<'a> {
     /// memory. `charged_bytes` is the memory that the client was already charged for this batch.
     fn add_replies(&self, group: &Group, outcome: GroupOutcome, replies: &mut Replies, charged_bytes: usize) {
         let mut added = match outcome {
+            Ok(done) if self.is_transaction && group.writes() && done.are_refused_together() => {
+                self.gateway.count_refused_command("exec");
+                vec![Reply::Error(self.environment().refusal_of_transaction()); group.calls.len()]
+            }
             Ok(done) => {
                 if let Some(len) = done.len_near_limit {
                     self.note_large_collection(&group.key, len);

@@ -516,6 +516,8 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
+    /// A Redis transaction or script keeps its other writes if one command exceeds a limit.
+    KeepWritesBesideALimit,
     /// The retry of a committed transaction succeeds although its buckets were truncated or restored since.
     ReplayAcrossATruncation,
     /// A page of a global index lacks an item that has left the index key of its entry.

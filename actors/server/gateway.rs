@@ -176,10 +176,20 @@ impl Gateway {
     /// Counts a Redis command that this node does not run, and logs each name once. Each name is a series of a metric that
     /// all users read, so it must come from a table, and not from the client.
     pub fn count_refused_command(&self, command: &str) {
-        if self.services.redis.lock().note_refusal(command, self.services.shards.clock.now()) {
+        if self.services.redis.lock().refused.note(command, self.services.shards.clock.now()) {
             tracing::warn!(
                 command,
                 "a Redis command is unknown, or not supported with its arguments; later ones are only counted"
+            );
+        }
+    }
+
+    /// Like [`Self::count_refused_command`], for a command that runs key by key although its bucket has transactions.
+    pub fn count_non_atomic_command(&self, command: &str) {
+        if self.services.redis.lock().non_atomic.note(command, self.services.shards.clock.now()) {
+            tracing::warn!(
+                command,
+                "a Redis command can't be a transaction, and runs key by key; later ones are only counted"
             );
         }
     }
@@ -431,6 +441,7 @@ pub struct Vitals {
     pub client_bytes: u64,
     pub auth: AuthStats,
     pub refused_commands: BTreeMap<String, u64>,
+    pub non_atomic_commands: BTreeMap<String, u64>,
     /// The Redis collections that the node knows to be near their limit.
     pub large_collections: usize,
     pub tables: TableStats,
@@ -447,9 +458,9 @@ pub struct VitalSources {
 impl Vitals {
     pub(super) fn of(services: &Services, sources: &VitalSources) -> Self {
         let shards = &services.shards;
-        let (refused_commands, large_collections) = {
+        let (refused_commands, non_atomic_commands, large_collections) = {
             let notices = services.redis.lock();
-            (notices.refusals(), notices.collections().len())
+            (notices.refused.totals(), notices.non_atomic.totals(), notices.collections().len())
         };
         Self {
             view: shards.ring.read().layout().view(),
@@ -462,6 +473,7 @@ impl Vitals {
             client_bytes: services.auth.memory.total(),
             auth: *services.auth.stats.lock(),
             refused_commands,
+            non_atomic_commands,
             large_collections,
             tables: services.tables.lock().clone(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),

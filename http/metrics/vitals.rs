@@ -75,16 +75,26 @@ impl NodePage<'_> {
             ("clients", vitals.client_bytes),
         ];
         self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));
-        let mut refused = vitals.refused_commands.clone();
-        // A sum over the metric is then zero, and not missing.
-        refused.entry("other".to_owned()).or_default();
-        let refused = refused.into_iter().map(|(name, count)| (vec![("command", name)], Value::Whole(count)));
-        self.add(
-            "redis_refused_commands",
-            "Redis commands that are unknown or not supported as sent, by name.",
-            Counter,
-            refused,
-        );
+        for (name, help, counts, usual) in [
+            (
+                "redis_refused_commands",
+                "Redis commands that are unknown or not supported as sent, by name.",
+                &vitals.refused_commands,
+                "other",
+            ),
+            (
+                "redis_non_atomic_commands",
+                "Redis commands that were too large for a transaction, and have run key by key, by name.",
+                &vitals.non_atomic_commands,
+                "exec",
+            ),
+        ] {
+            let mut counts = counts.clone();
+            // A sum over the metric is then zero, and not missing.
+            counts.entry(usual.to_owned()).or_default();
+            let samples = counts.into_iter().map(|(name, count)| (vec![("command", name)], Value::Whole(count)));
+            self.add(name, help, Counter, samples);
+        }
         let help = "Redis collections that have 80 % of their limit or more, and were written through this node.";
         self.gauge("redis_large_collections", help, vitals.large_collections as f64);
         self.tables(vitals);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cartwheel::bucket::RedisAtomicity;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
 use cartwheel::message::Access;
 use cartwheel::redis::{Batch, Call, Code, Failure, Placement, Reply, Shape, Watched};
@@ -80,7 +81,12 @@ impl Session<'_> {
                     return Ok(Ran::Replies(committed.replies));
                 }
                 Err(NotCommitted::Touched) => return Ok(Ran::Touched),
-                Err(NotCommitted::Failed(failure)) => return Err(failure),
+                Err(NotCommitted::Failed(failure)) => {
+                    if failure.is_over_a_limit() {
+                        self.count_refusal(name);
+                    }
+                    return Err(failure);
+                }
                 Err(NotCommitted::TooLarge(cause)) => {
                     placement = batch.without_transaction(watched, &bucket, allows_batches, &cause);
                 }
@@ -89,6 +95,10 @@ impl Session<'_> {
         if let Placement::Refused(failure) = placement {
             self.count_refusal(name);
             return Err(failure);
+        }
+        // The operator has chosen any other bucket to run key by key.
+        if bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch {
+            self.shared.gateway.count_non_atomic_command(name);
         }
         Ok(Ran::ByKey(Arc::unwrap_or_clone(batch)))
     }
@@ -123,7 +133,6 @@ impl Session<'_> {
     /// - a nil array if a watched key may have changed;
     /// - otherwise an array with the reply of each command.
     async fn run_transaction(&mut self, transaction: Transaction) -> Reply {
-        let aborted = |cause: &str| Reply::Error(format!("EXECABORT Transaction discarded because of{cause}").into());
         if transaction.has_failed {
             return aborted(" previous errors.");
         }
@@ -160,11 +169,21 @@ impl Session<'_> {
             }
         }
         let is_transaction = true;
-        let mut replies = self.run(calls, is_transaction).await.into_iter();
+        let replies = self.run(calls, is_transaction).await;
         // The run itself may have found that the watched key has another version.
         if self.watched.as_ref().is_some_and(|watched| watched.is_touched) {
             return Reply::NilArray;
         }
+        if let Some(Reply::Error(Failure(cause))) = replies.first()
+            && replies.iter().all(Reply::is_over_a_limit)
+        {
+            return aborted(&format!(": {cause}"));
+        }
+        let mut replies = replies.into_iter();
         Reply::Array(shapes.into_iter().map(|shape| shape.reply(&mut replies)).collect())
     }
+}
+
+fn aborted(cause: &str) -> Reply {
+    Reply::Error(format!("EXECABORT Transaction discarded because of{cause}").into())
 }

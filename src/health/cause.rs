@@ -89,6 +89,8 @@ pub enum Cause {
     FewPartitions { partitions: u32, members: u32 },
     /// A notice: a node has refused these Redis commands in the last 15 minutes.
     RefusedCommands { node: NodeId, commands: Vec<String> },
+    /// A notice: a node has run these Redis commands key by key in the last 15 minutes, and not as a transaction.
+    NonAtomicCommands { node: NodeId, commands: Vec<String> },
     /// A notice: a Redis collection is near its limit.
     LargeCollection(LargeCollection),
     /// The indexer of a DynamoDB table is behind. A backfill that makes progress is only a notice.
@@ -158,7 +160,10 @@ impl Cause {
             Self::FewPartitions { partitions, members } => {
                 format!("{members} members have outgrown {partitions} partitions, so their shares are uneven")
             }
-            Self::RefusedCommands { node, commands } => refusals_message(*node, commands),
+            Self::RefusedCommands { node, commands } => commands_message(*node, "refused Redis commands", commands),
+            Self::NonAtomicCommands { node, commands } => {
+                commands_message(*node, "run Redis commands key by key", commands)
+            }
             Self::LargeCollection(LargeCollection { database, key, bytes, limit }) => {
                 format!("the key {key:?} of the Redis database {database} has {bytes} of at most {limit} bytes")
             }
@@ -225,6 +230,9 @@ impl Cause {
             Self::RefusedCommands { .. } => {
                 "Each was unknown, or over a limit or unsupported as sent. Check the application: some libraries hide errors."
             }
+            Self::NonAtomicCommands { .. } => {
+                "Each had over 100 keys or 8 MiB, and was not atomic. Split them, or set the bucket's --redis-atomicity."
+            }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::LaggingIndexes(_) => "Fix the error if there is one, or wait: the indexes may lack some items.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
@@ -263,8 +271,8 @@ fn lag_message(LaggingIndexes { table, indexes, lag_ms, is_backfilling, error }:
     }
 }
 
-fn refusals_message(node: NodeId, commands: &[String]) -> String {
-    format!("{node} has refused Redis commands in the last 15 minutes: {}", commands.join(", ").to_uppercase())
+fn commands_message(node: NodeId, deed: &str, commands: &[String]) -> String {
+    format!("{node} has {deed} in the last 15 minutes: {}", commands.join(", ").to_uppercase())
 }
 
 fn listed(nodes: &[NodeId]) -> String {

@@ -69,6 +69,9 @@ fn of_redis_ports(seen: &Observations<'_>) -> Vec<Cause> {
         if !redis.refused_commands.is_empty() {
             notices.push(Cause::RefusedCommands { node: *node, commands: redis.refused_commands.clone() });
         }
+        if !redis.non_atomic_commands.is_empty() {
+            notices.push(Cause::NonAtomicCommands { node: *node, commands: redis.non_atomic_commands.clone() });
+        }
         for collection in &redis.large_collections {
             collections.insert((collection.database, &collection.key), collection.clone());
         }

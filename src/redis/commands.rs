@@ -63,8 +63,8 @@ impl Commands {
             } else {
                 keys.call(&self.key, call)
             };
-            // The node of the connection counts a refused command.
-            let needs_the_node = keys.excess.is_some() || keys.refused_command.is_some();
+            // The node of the connection counts a refused command, and aborts a script that is over a limit.
+            let needs_the_node = keys.excess.is_some() || keys.refused_command.is_some() || keys.over_limit.is_some();
             if needs_the_node || keys.is_overworked() || reply.depth() > REPLY_DEPTH_MAX {
                 return None;
             }

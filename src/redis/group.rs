@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::key::{Environment, Key};
-use super::reply::Reply;
+use super::reply::{Failure, Reply};
 use super::table::{Call, Effect, Flag};
 use crate::limits::REDIS_REPLY_LEN_MAX;
 use crate::message::client::{ClientReply, Got, Operation, Part, Put, RequestError};
@@ -41,6 +41,11 @@ pub struct GroupReplies {
 }
 
 impl GroupReplies {
+    /// Whether the key has refused all calls together, for the size of a value or of the replies.
+    pub fn are_refused_together(&self) -> bool {
+        !self.is_declined() && self.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK))
+    }
+
     /// Whether the proposer has run no call, because a script needs a transaction.
     pub fn is_declined(&self) -> bool {
         self.replies.is_empty()

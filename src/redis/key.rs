@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::elements::Elements;
 use super::items::{Item, Items};
-use super::reply::Failure;
+use super::reply::{Failure, NOT_EXECUTED};
 use crate::limits::{REDIS_COLLECTION_LEN_MAX, REDIS_REPLY_LEN_MAX};
 use crate::message::client::{Expiry, Sibling};
 use crate::time::WallTime;
@@ -16,6 +16,8 @@ use crate::version::Attributes;
 
 /// The content type of a collection is this prefix and the name of its type.
 const CONTENT_TYPE_PREFIX: &str = "application/vnd.cartwheel.redis-";
+
+const STRING_LEN_MAX_OF_REDIS: u64 = 512 * 1024 * 1024;
 
 /// A collection is near its limit from this share on.
 const NEAR_LIMIT_PERCENT: usize = 80;
@@ -44,6 +46,12 @@ impl Environment {
     /// The most bytes of a collection, with ten for each item.
     pub fn collection_len_max(&self) -> usize {
         REDIS_COLLECTION_LEN_MAX.min(self.value_len_max as usize)
+    }
+
+    /// The error of each command of a transaction that [its key has refused](super::GroupReplies::are_refused_together).
+    pub fn refusal_of_transaction(&self) -> Failure {
+        let (collection, string) = (self.collection_len_max(), self.value_len_max);
+        format!("{NOT_EXECUTED} would take a collection over its limit of {collection} bytes, a string over {string} bytes, or their replies over 256 KiB and four times the value: split the key, or send fewer commands at once").into()
     }
 
     pub fn is_near_limit(&self, collection_len: usize) -> bool {
@@ -235,6 +243,9 @@ impl Key {
     }
 
     pub(super) fn check_len(&self, len: u64) -> Result<(), Failure> {
+        if len > STRING_LEN_MAX_OF_REDIS {
+            return Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into());
+        }
         let limit = self.environment.value_len_max;
         if len > limit.into() {
             return Err(format!(

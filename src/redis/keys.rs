@@ -21,6 +21,8 @@ pub struct Keys {
     room: usize,
     /// The first key for which there was no room.
     pub excess: Option<Bytes>,
+    /// The first [refusal for a size](Failure::is_over_a_limit). A complete run with one must write nothing.
+    pub over_limit: Option<Failure>,
     /// The first command of a script that only Redis allows.
     pub refused_command: Option<Bytes>,
     /// The sum of [`Key::work`].
@@ -169,7 +171,16 @@ impl Keys {
         key.settle();
         self.work = key.work;
         self.has_read_time |= key.has_read_time();
+        if let Err(failure) = &result {
+            self.note_failure(failure);
+        }
         result
+    }
+
+    pub(super) fn note_failure(&mut self, failure: &Failure) {
+        if failure.is_over_a_limit() {
+            self.over_limit.get_or_insert_with(|| failure.clone());
+        }
     }
 
     /// Lets the commands do only this much work, where that is less than the limit of a key.

@@ -49,8 +49,8 @@ impl LastWriterRun {
         if !has_written {
             return Self { replies, write: LastWriterWrite::Nothing };
         }
-        if let Err(too_much_work) = key.charge(0) {
-            replies.fill(Reply::Error(too_much_work));
+        if key.charge(0).is_err() || is_transaction && replies.iter().any(Reply::is_over_a_limit) {
+            replies.fill(Reply::Error(Failure::TOO_MUCH_WORK));
             return Self { replies, write: LastWriterWrite::Nothing };
         }
         let write = match key.into_value() {

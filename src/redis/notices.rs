@@ -9,33 +9,45 @@ use super::arguments::printable;
 use crate::message::client::{LargeCollection, RedisStatus};
 use crate::time::Moment;
 
-/// How long the status names a refused command.
-const REFUSAL_SHOWN: Duration = Duration::from_secs(15 * 60);
+/// How long the status names a command.
+const COMMAND_SHOWN: Duration = Duration::from_secs(15 * 60);
 
 /// The most large collections that a node keeps track of.
 const COLLECTIONS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub struct Notices {
-    /// How often each command was refused, and when last.
-    refusals: BTreeMap<String, (u64, Moment)>,
+    pub refused: CommandCounts,
+    /// The commands that have run key by key, since they were too large for a transaction.
+    pub non_atomic: CommandCounts,
     /// The collections near their limit, by database and key.
     collections: BTreeMap<(u8, Bytes), LargeCollection>,
 }
 
-impl Notices {
-    /// Returns whether the command was refused for the first time.
-    pub fn note_refusal(&mut self, command: &str, now: Moment) -> bool {
-        let (count, last) = self.refusals.entry(command.to_owned()).or_default();
+/// How often something has happened to each command, and when last.
+#[derive(Debug, Default)]
+pub struct CommandCounts(BTreeMap<String, (u64, Moment)>);
+
+impl CommandCounts {
+    /// Returns whether this is the first time for the command.
+    pub fn note(&mut self, command: &str, now: Moment) -> bool {
+        let (count, last) = self.0.entry(command.to_owned()).or_default();
         *count += 1;
         *last = now;
         *count == 1
     }
 
-    pub fn refusals(&self) -> BTreeMap<String, u64> {
-        self.refusals.iter().map(|(command, (count, _))| (command.clone(), *count)).collect()
+    pub fn totals(&self) -> BTreeMap<String, u64> {
+        self.0.iter().map(|(command, (count, _))| (command.clone(), *count)).collect()
     }
 
+    fn recent(&self, now: Moment) -> Vec<String> {
+        let recent = self.0.iter().filter(|(_, (_, last))| now.since(*last) < COMMAND_SHOWN);
+        recent.map(|(command, _)| command.clone()).collect()
+    }
+}
+
+impl Notices {
     /// Notes a collection of `bytes` that is near its `limit`.
     pub fn note_collection(&mut self, database: u8, key: &[u8], bytes: usize, limit: usize) {
         let collection = LargeCollection { database, key: printable(key), bytes: bytes as u64, limit: limit as u64 };
@@ -57,9 +69,9 @@ impl Notices {
     }
 
     pub fn status(&self, now: Moment) -> RedisStatus {
-        let recent = self.refusals.iter().filter(|(_, (_, last))| now.since(*last) < REFUSAL_SHOWN);
         RedisStatus {
-            refused_commands: recent.map(|(command, _)| command.clone()).collect(),
+            refused_commands: self.refused.recent(now),
+            non_atomic_commands: self.non_atomic.recent(now),
             large_collections: self.collections.values().cloned().collect(),
         }
     }

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::failpoints::{self, PlantedBug};
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     Ok,
@@ -38,6 +40,8 @@ pub enum Code {
     Other,
 }
 
+pub(super) const NOT_EXECUTED: &str = "ERR not executed: the commands on one key";
+
 pub(super) type Outcome = Result<Reply, Failure>;
 
 impl Failure {
@@ -61,6 +65,14 @@ impl Failure {
     /// Whether this is the refusal of a write that would take a collection over its limit.
     pub fn is_full_collection(&self) -> bool {
         self.0.starts_with("ERR a collection of ")
+    }
+
+    /// Whether a write is refused for a size that Redis allows. No program expects that, so the refusal aborts the whole
+    /// transaction or script.
+    pub fn is_over_a_limit(&self) -> bool {
+        let is_long_string = self.0.starts_with("ERR string exceeds maximum allowed size: ");
+        (self.is_full_collection() || is_long_string || self.0.starts_with(NOT_EXECUTED))
+            && !failpoints::is_planted(PlantedBug::KeepWritesBesideALimit)
     }
 
     pub fn arity(command: &str) -> Self {
@@ -87,6 +99,10 @@ impl Reply {
 
     pub fn count(count: usize) -> Self {
         Self::Integer(count as i64)
+    }
+
+    pub fn is_over_a_limit(&self) -> bool {
+        matches!(self, Self::Error(failure) if failure.is_over_a_limit())
     }
 
     /// The number of arrays around the innermost element.

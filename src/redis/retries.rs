@@ -1,7 +1,6 @@
 //! When the Redis port sends a request again. Redis clients expect few errors, and no write may run twice.
 
 use super::group::{Group, GroupOutcome};
-use super::reply::{Failure, Reply};
 use super::table::Flag;
 use crate::message::client::RequestError;
 
@@ -50,7 +49,7 @@ pub fn must_run_singly(group: &Group, outcome: &GroupOutcome, is_transaction: bo
     }
     match outcome {
         Ok(done) if group.calls().any(|call| call.has(Flag::Lua)) => done.is_declined(),
-        Ok(done) => done.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK)),
+        Ok(done) => done.are_refused_together(),
         Err(DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. } | TimeUnverified | VersionInactive { .. }) => {
             true
         }

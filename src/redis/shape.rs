@@ -87,7 +87,10 @@ impl Shape {
                 call.run(&mut Key::new(None, keys.environment))
             };
             match tried {
-                Reply::Error(_) => return Some(tried),
+                Reply::Error(failure) => {
+                    keys.note_failure(&failure);
+                    return Some(Reply::Error(failure));
+                }
                 Reply::Nil if matches!(self, Self::AllOrNone(_)) => refusal = Some(false.into()),
                 _ => {}
             }

@@ -254,7 +254,7 @@ fn run(current: &mut Option<Sibling>, commands: &Commands, now: WallTime) -> App
     // A script could return the same errors after a write, so its calls are declined instead.
     let errors = if commands.has_script() { 0 } else { calls.len() };
     let refused = || unchanged(vec![Reply::Error(Failure::TOO_MUCH_WORK); errors]);
-    if key.charge(0).is_err() {
+    if key.charge(0).is_err() || replies.len() > 1 && replies.iter().any(Reply::is_over_a_limit) {
         return refused();
     }
     let verdict = match replies[..] {

@@ -296,5 +296,9 @@ fn usage() -> BucketUsage {
 
 fn redis() -> RedisStatus {
     let collection = LargeCollection { database: 0, key: "tags".to_owned(), bytes: 900_000, limit: 1 << 20 };
-    RedisStatus { refused_commands: vec!["publish".to_owned()], large_collections: vec![collection] }
+    RedisStatus {
+        refused_commands: vec!["publish".to_owned()],
+        large_collections: vec![collection],
+        ..RedisStatus::default()
+    }
 }

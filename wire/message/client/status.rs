@@ -109,6 +109,9 @@ pub struct RedisStatus {
     pub refused_commands: Vec<String>,
     /// Up to 16 collections that were written through this node, and have at least 80 % of their limit.
     pub large_collections: Vec<LargeCollection>,
+    /// The commands that have run key by key in the last 15 minutes, since they were too large for a transaction.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub non_atomic_commands: Vec<String>,
 }
 
 /// A Redis hash, set, list or sorted set that is near its limit.
