@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::commit_queue::{Committed, Leader, Member, NotCommitted, Turn};
 use crate::database::{Database, TOO_LATE};
+use crate::lua_runner::Admission;
 use crate::snapshot::{Commit, Snapshot};
 
 const CONTENDED: &str = "TRYAGAIN other clients have kept changing the keys of this transaction until its time was up";
@@ -74,6 +75,7 @@ impl Database<'_> {
                 watched: watched.cloned(),
                 deadline: self.deadline,
                 seed: self.environment().seed,
+                admission: if origin == Origin::New { Admission::Waiting } else { Admission::Admitted },
                 replies: Vec::new(),
                 used: Vec::new(),
                 connection,
@@ -264,7 +266,7 @@ impl CommitGroup<'_> {
         }
         let Database { shared, gateway, caller, deadline, .. } = self.database;
         let batch = Arc::clone(&member.batch);
-        let run = shared.lua.run(caller.principal(), deadline, move |interpreter, budget| {
+        let run = shared.lua.run(caller.principal(), deadline, &mut member.admission, move |interpreter, budget| {
             let mut keys = keys.clone();
             match batch.run(&mut keys, interpreter, budget) {
                 Ok(replies) => Ok((keys, replies)),

@@ -15,6 +15,8 @@ use cartwheel_actors::runtime::Locked;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::lua_runner::Admission;
+
 /// The most transactions that share a commit.
 const GROUP_MAX: usize = 128;
 
@@ -47,6 +49,7 @@ pub struct Member {
     pub watched: Option<Watched>,
     pub deadline: Instant,
     pub seed: u64,
+    pub admission: Admission,
     /// The replies and the keys of its last run.
     pub replies: Vec<Reply>,
     pub used: Vec<Bytes>,

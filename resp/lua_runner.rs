@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cartwheel::auth::Principal;
 use cartwheel::redis::{Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
 use cartwheel_actors::runtime::{Locked, Shards};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The name of the thread that waits for the script worker, which no extension can have.
@@ -14,13 +14,21 @@ const THREAD: &str = "@scripts";
 
 const NO_TURN: &str = "TRYAGAIN other long scripts at this node have taken the time of this script";
 
+/// Whether a script has had its turn in the script worker. A transaction runs its script again once it has read its keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Admission {
+    Waiting,
+    Admitted,
+}
+
 pub struct LuaRunner {
     pub interpreter: Arc<dyn Interpreter>,
     worker: Arc<dyn Interpreter>,
     shards: Arc<dyn Shards>,
     /// One permit, so that jobs wait in their connections, where they end with their deadlines.
     thread: Arc<Semaphore>,
-    /// One permit for each user, which a job needs to wait for the thread. So the users take turns.
+    /// One permit for each user, which a first run needs to wait for the thread. So the users take turns, and a later run
+    /// waits for at most one first run of each user.
     users: Locked<BTreeMap<Principal, Arc<Semaphore>>>,
 }
 
@@ -40,17 +48,22 @@ impl LuaRunner {
         &self,
         user: &Principal,
         deadline: Instant,
+        admission: &mut Admission,
         work: impl Fn(&dyn Interpreter, &mut ScriptBudget) -> Result<T, ScriptLimit> + Send + 'static,
     ) -> Result<T, Failure> {
         if let Ok(result) = work(&*self.interpreter, &mut ScriptBudget::new(ScriptLimits::ON_A_SHARD)) {
             return Ok(result);
         }
-        let Ok(Ok(turn)) = timeout_at(deadline, self.queue_of(user).acquire_owned()).await else {
-            return Err(NO_TURN.into());
-        };
-        let Ok(Ok(permit)) = timeout_at(deadline, Arc::clone(&self.thread).acquire_owned()).await else {
-            return Err(NO_TURN.into());
-        };
+        let mut turn = None;
+        let mut start_by = deadline;
+        if *admission == Admission::Waiting {
+            // The rest of the time is for two runs of this script, and for one of another script in between.
+            let now = Instant::now();
+            start_by = now + deadline.saturating_duration_since(now) / 4;
+            turn = Some(acquire(self.queue_of(user), start_by).await?);
+        }
+        let permit = acquire(Arc::clone(&self.thread), start_by).await?;
+        *admission = Admission::Admitted;
         let worker = Arc::clone(&self.worker);
         let (sender, outcome) = oneshot::channel();
         let job = move || {
@@ -62,5 +75,12 @@ impl LuaRunner {
             Ok(Ok(outcome)) => Ok(outcome?),
             _ => Err(NO_TURN.into()),
         }
+    }
+}
+
+async fn acquire(semaphore: Arc<Semaphore>, deadline: Instant) -> Result<OwnedSemaphorePermit, Failure> {
+    match timeout_at(deadline, semaphore.acquire_owned()).await {
+        Ok(Ok(permit)) => Ok(permit),
+        _ => Err(NO_TURN.into()),
     }
 }

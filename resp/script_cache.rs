@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use cartwheel::key::BucketId;
@@ -17,8 +18,10 @@ const BYTES_MAX: usize = 16 * 1024 * 1024;
 pub struct CachedScript {
     pub text: Bytes,
     pub reach: Locked<Reach>,
-    /// Whether `SCRIPT LOAD` has stored the script, so that it is never evicted.
+    /// Whether `SCRIPT LOAD` has stored the script.
     pub is_loaded: AtomicBool,
+    /// Whether a client has run or loaded the script since the node last recorded its uses.
+    pub is_used: AtomicBool,
 }
 
 impl CachedScript {
@@ -92,9 +95,20 @@ impl ScriptCache {
         self.bytes += text.len();
         let reach = Locked::new(if names_only_declared_keys(text) { Reach::Unknown } else { Reach::SeveralKeys });
         let text = Bytes::copy_from_slice(text);
-        let script = Arc::new(CachedScript { text, reach, is_loaded: false.into() });
+        let script = Arc::new(CachedScript { text, reach, is_loaded: false.into(), is_used: false.into() });
         self.by_sha.insert(sha, Arc::clone(&script));
         script
+    }
+
+    /// The SHA-1 and the text of each loaded script that was used since the last call.
+    pub fn take_used(&self) -> Vec<(String, Bytes)> {
+        let mut used = Vec::new();
+        for (sha, script) in &self.by_sha {
+            if script.is_loaded.load(Relaxed) && script.is_used.swap(false, Relaxed) {
+                used.push((sha.clone(), script.text.clone()));
+            }
+        }
+        used
     }
 
     /// The number of scripts, and their bytes.

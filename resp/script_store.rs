@@ -2,7 +2,9 @@
 //!
 //! Each key is a hash from SHA-1s to texts: `loaded/X` for the scripts of `SCRIPT LOAD` whose SHA-1 begins with the digit
 //! X, and `evaluated/X` for those of `EVAL`. The number of keys is fixed, so the limit of a hash bounds the bytes.
+//! The sorted set `used/X` has the time at which each script of `loaded/X` was last used.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use cartwheel::bucket::{Bucket, SCRIPTS_BUCKET};
 use cartwheel::redis::{Call, Failure, Reply};
 use cartwheel_actors::Caller;
 use cartwheel_lua::sha1_hex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::database::Database;
 use crate::errors;
@@ -24,10 +26,13 @@ const EVALUATED_MAX: i64 = 64;
 /// The time for one use of the store, which leaves time for the script.
 const TIMEOUT_MS: u32 = 2000;
 
+/// A node records the uses of loaded scripts this often.
+const USES_INTERVAL: Duration = Duration::from_secs(5);
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Loaded,
-    /// Programs may make a new text for each call, so these scripts are evicted, as in Redis.
+    /// Programs may make a new text for each call, which must not displace the loaded scripts.
     Evaluated,
 }
 
@@ -42,18 +47,29 @@ fn open<'a>(shared: &'a Shared, node: &'a Caller, bucket: Arc<Bucket>) -> Databa
     Database::of(shared, node, bucket, Instant::now() + Duration::from_millis(TIMEOUT_MS.into()))
 }
 
+fn uses_key(sha: &str) -> Bytes {
+    format!("used/{}", sha.get(..1).unwrap_or_default()).into()
+}
+
+/// The call that records a use of a loaded script.
+fn use_of(shared: &Shared, sha: &str) -> Result<(Bytes, Call), Failure> {
+    let now = shared.gateway.time().0.to_string();
+    Ok((uses_key(sha), Call::new("zadd", vec![now.into(), sha.to_owned().into()])?))
+}
+
 /// The text of a script; `None` if the cluster lacks it, or can't be asked.
-pub async fn fetch(shared: &Shared, sha: &str) -> Option<Bytes> {
+pub async fn fetch(shared: &Shared, sha: &str) -> Option<(Bytes, Kind)> {
     let bucket = shared.gateway.bucket(SCRIPTS_BUCKET, TIMEOUT_MS / 2).await.ok()?;
     let node = shared.gateway.own_caller();
     let call = Call::new("hget", vec![sha.to_owned().into()]).ok()?;
-    let calls = [Kind::Loaded, Kind::Evaluated].map(|kind| (kind.key(sha), call.clone()));
-    for reply in open(shared, &node, bucket).run(calls.into(), None).await {
-        // A user who may write all buckets must not choose the code that others run.
+    let kinds = [Kind::Loaded, Kind::Evaluated];
+    let calls = kinds.map(|kind| (kind.key(sha), call.clone()));
+    for (reply, kind) in open(shared, &node, bucket).run(calls.into(), None).await.into_iter().zip(kinds) {
+        // A restored backup must not choose the code that others run.
         if let Reply::Bulk(text) = reply
             && sha1_hex(&text) == sha
         {
-            return Some(text);
+            return Some((text, kind));
         }
     }
     None
@@ -67,30 +83,101 @@ pub async fn store(shared: &Shared, sha: &str, text: &Bytes, kind: Kind) -> Resu
     };
     let node = shared.gateway.own_caller();
     let database = open(shared, &node, bucket);
-    let run = async |calls: Vec<Call>| {
-        database.run(calls.into_iter().map(|call| (kind.key(sha), call)).collect(), None).await
-    };
+    let key = kind.key(sha);
     let field = Bytes::from(sha.to_owned());
-    let set = Call::new("hset", vec![field.clone(), text.clone()])?;
+    let set = (key.clone(), Call::new("hset", vec![field.clone(), text.clone()])?);
+    // No eviction would make room, and each item of a hash takes ten more bytes.
+    let limit = database.environment().collection_len_max() - field.len() - 10;
+    if text.len() > limit {
+        return Err(
+            format!("OOM a script of {} bytes is over the limit of {limit} for stored scripts", text.len()).into()
+        );
+    }
+    let mut calls =
+        vec![(key.clone(), Call::new("hexists", vec![field])?), (key.clone(), Call::new("hlen", Vec::new())?)];
+    if kind == Kind::Loaded {
+        calls.push(use_of(shared, sha)?);
+    }
     let count_max = if kind == Kind::Loaded { LOADED_MAX } else { EVALUATED_MAX };
-    let mut replies = run(vec![Call::new("hexists", vec![field])?, Call::new("hlen", Vec::new())?]).await;
-    let is_full = match replies[..] {
-        [Reply::Integer(0), Reply::Integer(count)] if count >= count_max => true,
-        [Reply::Integer(0), _] => {
-            replies = run(vec![set.clone()]).await;
-            matches!(&replies[..], [Reply::Error(failure)] if failure.is_full_collection())
-        }
-        _ => false,
+    let mut is_full = match &database.run(calls, None).await[..] {
+        [Reply::Integer(0), Reply::Integer(count), ..] => *count >= count_max,
+        [Reply::Error(failure), ..] => return Err(failure.clone()),
+        _ => return Ok(()),
     };
-    if is_full && kind == Kind::Loaded {
-        let cause = format!("OOM the cluster keeps at most {} loaded scripts, of 16 MiB together", 16 * LOADED_MAX);
-        return Err(format!("{cause}: pass values as arguments, and run SCRIPT FLUSH").into());
+    // The deadline of the database ends this loop, if other loads keep taking the room.
+    loop {
+        if is_full && kind == Kind::Loaded {
+            evict(&database, sha).await?;
+        } else if is_full {
+            database.run(vec![(key.clone(), Call::new("del", Vec::new())?)], None).await;
+        }
+        match database.run(vec![set.clone()], None).await.pop() {
+            Some(Reply::Error(failure)) if failure.is_full_collection() => is_full = true,
+            Some(Reply::Error(failure)) => return Err(failure),
+            _ => return Ok(()),
+        }
     }
-    if is_full {
-        replies = run(vec![Call::new("del", Vec::new())?, set]).await;
+}
+
+/// Deletes the least recently used eighth of the loaded scripts that share a hash with this one.
+async fn evict(database: &Database<'_>, sha: &str) -> Result<(), Failure> {
+    let calls = vec![
+        (Kind::Loaded.key(sha), Call::new("hkeys", Vec::new())?),
+        (uses_key(sha), Call::new("zrange", vec!["0".into(), "-1".into()])?),
+    ];
+    let mut lists = Vec::new();
+    for reply in database.run(calls, None).await {
+        match reply {
+            Reply::Error(failure) => return Err(failure),
+            Reply::Array(all) | Reply::Set(all) => lists.push(all),
+            _ => lists.push(Vec::new()),
+        }
     }
-    match replies.pop() {
-        Some(Reply::Error(failure)) => Err(failure),
-        _ => Ok(()),
+    let (used, mut stored) = (lists.pop().unwrap_or_default(), lists.pop().unwrap_or_default());
+    // A script without a recorded use sorts first.
+    stored.sort_by_cached_key(|script| used.iter().position(|other| other == script));
+    let kept = stored.split_off(stored.len().div_ceil(8));
+    let mut calls = Vec::new();
+    for script in stored {
+        if let Reply::Bulk(evicted) = script {
+            calls.push((Kind::Loaded.key(sha), Call::new("hdel", vec![evicted])?));
+        }
+    }
+    for script in used.iter().filter(|script| !kept.contains(script)) {
+        if let Reply::Bulk(gone) = script
+            && gone != sha
+        {
+            calls.push((uses_key(sha), Call::new("zrem", vec![gone.clone()])?));
+        }
+    }
+    database.run(calls, None).await;
+    Ok(())
+}
+
+/// Records the uses of loaded scripts, and stores again those that were evicted meanwhile. Runs until it is dropped.
+pub async fn record_uses(shared: &Shared) -> Infallible {
+    let node = shared.gateway.own_caller();
+    loop {
+        sleep(USES_INTERVAL).await;
+        let used = shared.scripts().take_used();
+        let Ok(bucket) = shared.gateway.ring().bucket(SCRIPTS_BUCKET).cloned() else {
+            continue;
+        };
+        let mut calls = Vec::new();
+        for (sha, _) in &used {
+            if let (Ok(exists), Ok(used)) = (Call::new("hexists", vec![sha.clone().into()]), use_of(shared, sha)) {
+                calls.extend([(Kind::Loaded.key(sha), exists), used]);
+            }
+        }
+        let replies = open(shared, &node, bucket).run(calls, None).await;
+        for ((sha, text), replies) in used.iter().zip(replies.chunks(2)) {
+            // `SCRIPT FLUSH` empties the cache.
+            if replies[0] == Reply::Integer(0)
+                && shared.cached_script(sha).is_some()
+                && let Err(Failure(error)) = store(shared, sha, text, Kind::Loaded).await
+            {
+                tracing::debug!(sha, %error, "a script that is in use stays evicted until its next use");
+            }
+        }
     }
 }

@@ -88,6 +88,7 @@ impl RespServer {
                 biased;
                 stopped = acceptor.run(listener, stopped, assign_to_shard) => stopped,
                 never = large_collections::follow(&shared) => match never {},
+                never = crate::script_store::record_uses(&shared) => match never {},
             };
             // The listener has stopped: tell the open connections to close.
             let _ = shared.closed.set(());

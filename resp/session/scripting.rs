@@ -14,6 +14,7 @@ use cartwheel_lua::sha1_hex;
 
 use super::{NO_LOGIN, Session};
 use crate::known_scripts::NO_SCRIPT;
+use crate::lua_runner::Admission;
 use crate::script_cache::{CachedScript, Reach};
 use crate::script_store::{self, Kind};
 use crate::table::ScriptForm;
@@ -96,6 +97,7 @@ impl Session<'_> {
             None if form.is_by_sha => Box::pin(self.fetch_script(sha)).await.ok_or(NO_SCRIPT)?,
             None => Box::pin(self.add_script(sha, &words[0], Kind::Evaluated)).await?,
         };
+        script.is_used.store(true, Relaxed);
         words[0] = script.text.clone();
         Ok((script, Call::new("eval", words)?))
     }
@@ -130,8 +132,10 @@ impl Session<'_> {
         if let Some(text) = self.shared.known_scripts.text_of(&sha) {
             return self.add_script(sha, &text, Kind::Evaluated).await.ok();
         }
-        let text = script_store::fetch(self.shared, &sha).await?;
-        Some(self.shared.scripts().insert(sha, &text))
+        let (text, kind) = script_store::fetch(self.shared, &sha).await?;
+        let script = self.shared.scripts().insert(sha, &text);
+        script.is_loaded.fetch_or(kind == Kind::Loaded, Relaxed);
+        Some(script)
     }
 
     /// Compiles a script, and makes it known. The scripts of a user who may not write the database stay at this node.
@@ -139,8 +143,11 @@ impl Session<'_> {
         let database = self.database(Access::Read).await?;
         let checked = text.clone();
         let user = database.caller.principal();
-        let check =
-            self.shared.lua.run(user, self.deadline, move |interpreter, budget| interpreter.check(&checked, budget));
+        let admission = &mut Admission::Waiting;
+        let check = self
+            .shared
+            .lua
+            .run(user, self.deadline, admission, move |interpreter, budget| interpreter.check(&checked, budget));
         if let Some(failure) = check.await? {
             return Err(failure);
         }
@@ -163,9 +170,8 @@ impl Session<'_> {
             ("load", [text]) if !self.has_lua() => Ok(Reply::text(self.load_known_script(text)?.sha)),
             ("load", [text]) => {
                 let sha = sha1_hex(text);
-                if !self.shared.cached_script(&sha).is_some_and(|script| script.is_loaded.load(Relaxed)) {
-                    self.add_script(sha.clone(), text, Kind::Loaded).await?;
-                }
+                // The cluster may have evicted a script that this node still has.
+                self.add_script(sha.clone(), text, Kind::Loaded).await?.is_used.store(true, Relaxed);
                 Ok(Reply::text(sha))
             }
             ("exists", [_, ..]) => {
