@@ -516,6 +516,10 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
+    /// A node compares its delays only with those of its peers, also of the sick ones.
+    JudgeOnlyByPeers,
+    /// The indexer's tables stay with a sick node.
+    KeepWorkAtASickNode,
     /// A Redis transaction or script keeps its other writes if one command exceeds a limit.
     KeepWritesBesideALimit,
     /// The retry of a committed transaction succeeds although its buckets were truncated or restored since.

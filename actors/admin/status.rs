@@ -106,6 +106,7 @@ impl StatusAdmin {
 
     async fn status(&self) -> StatusDescription {
         let shards = self.shards();
+        let ranking = self.shards.monitor.ranking.current();
         let described = (0..).zip(&shards).map(|(shard, stats)| self.shard(shard, stats));
         StatusDescription {
             node: self.identity.node,
@@ -130,7 +131,8 @@ impl StatusAdmin {
             awaits_seed: self.rebuild.awaits_seed(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
-            sickness: self.shards.monitor.ranking.current().lasting_sickness,
+            sickness: ranking.lasting_sickness,
+            is_disk_hung: ranking.is_disk_hung && ranking.lasting_sickness.is_some(),
             lagging_indexes: self.tables.lock().lagging.clone(),
             transactions: *self.transactions.lock(),
             redis: self.redis.lock().status(self.shards.clock.now()),

@@ -48,12 +48,12 @@ impl NodeContext {
         self.survey_sizes().await.into_iter().map(|(_, size)| size).collect()
     }
 
-    /// A survey asks a third of the members, so in a large cluster only the first member that is up makes it.
+    /// A survey asks a third of the members, so in a large cluster only the first member that is up and not sick makes it.
     async fn shared_sizes(&self) -> Vec<(BucketId, BucketSize)> {
         let (ring, gossip) = (self.ring(), self.members.current());
-        let mut members = ring.layout().members().iter().map(|member| member.node);
+        let is_up = |member| gossip.phi(member, self.now()) < PHI_DOWN;
         if ring.layout().is_large()
-            && let Some(surveyor) = members.find(|member| gossip.phi(*member, self.now()) < PHI_DOWN)
+            && let Some(surveyor) = self.shards.monitor.ranking.current().worker(ring.layout(), 0, self.node, is_up)
             && surveyor != self.node
             && let Ok(sizes) = self.peers.call_within(surveyor, SizesShared {}, REPLY_TIMEOUT).await
         {

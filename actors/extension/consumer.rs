@@ -11,7 +11,6 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::message::client::{Event, RequestError, Watch, WatchedKeys};
-use cartwheel::node::NodeId;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
@@ -70,14 +69,8 @@ impl<A: Actor<Context = Context<A>> + Handler<Consumed>> Consumer<A> {
         }
     }
 
-    /// A share belongs to the first connected member from its own position on.
     fn has(&self, share: u16) -> bool {
-        let ring = self.node.ring.current();
-        let members = ring.layout().members();
-        let mut order = members.iter().cycle().skip(share.into()).take(members.len()).map(|member| member.node);
-        let is_up =
-            |node: &NodeId| *node == self.node.id() || self.node.peers.link(*node).is_some_and(|link| link.is_up());
-        order.find(is_up) == Some(self.node.id())
+        self.node.data().gateway.is_worker(share.into())
     }
 
     /// Consumes a share from its stored cursor, for as long as the share belongs to this node.

@@ -16,7 +16,7 @@ use crate::server::{Caller, Gateway, KeyCall};
 /// client. Clones share the extension's credits. An abandoned request keeps its credit until the request ends.
 #[derive(Clone)]
 pub struct Data {
-    gateway: Gateway,
+    pub(super) gateway: Gateway,
     caller: Caller,
     timeout_ms: u32,
 }

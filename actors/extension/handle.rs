@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use cartwheel::node::NodeId;
-use cartwheel::ring::Ring;
 use cartwheel::store::ReplicaStore;
 use cartwheel::util::RestartRule;
 
 use super::data::Data;
 use super::store::ExtensionStore;
 use crate::bridge::Peers;
-use crate::runtime::{Clock, EntropySource, Shards, Snapshot};
+use crate::runtime::{Clock, EntropySource, Shards};
 use crate::supervision::Supervision;
 
 /// An extension's handle on its node; cheap to clone, and kept across restarts.
@@ -18,7 +17,6 @@ use crate::supervision::Supervision;
 pub struct NodeHandle {
     pub(crate) node: NodeId,
     pub(crate) peers: Peers,
-    pub(crate) ring: Snapshot<Ring>,
     pub(crate) data: Data,
     pub(crate) store: ExtensionStore,
     pub(crate) clock: Arc<dyn Clock>,

@@ -198,7 +198,6 @@ impl NodeParts {
         let entropy = Arc::clone(&self.options.runtime.entropy);
         NodeHandle {
             node: self.services.identity.node,
-            ring: self.ring.clone(),
             store,
             data: Data::new(self.gateway(EXTENSION_REQUESTS_MAX)),
             clock: Arc::clone(&self.options.runtime.clock),

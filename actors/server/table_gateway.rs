@@ -1,4 +1,4 @@
-//! The part of the [`Gateway`] that only the DynamoDB port and its indexer use.
+//! The part of the [`Gateway`] that the DynamoDB port and its indexer use.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,7 +8,6 @@ use cartwheel::background::Paused;
 use cartwheel::bucket::Bucket;
 use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, RequestError, Transact};
-use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::usage::Holder;
 
@@ -78,9 +77,11 @@ impl Gateway {
         }
     }
 
-    /// Whether a member is this node, or is connected to it.
-    pub fn is_up(&self, node: NodeId) -> bool {
-        node == self.node() || self.services.peers.link(node).is_some_and(|link| link.is_up())
+    /// Whether this node does the job of the cluster with this number. A sick node leaves its jobs to the next member.
+    pub fn is_worker(&self, job: usize) -> bool {
+        let (shards, own) = (&self.services.shards, self.node());
+        let is_up = |node| self.services.peers.link(node).is_some_and(|link| link.is_up());
+        shards.monitor.ranking.read().worker(shards.ring.read().layout(), job, own, is_up) == Some(own)
     }
 
     /// Waits until the job `index` may take a step, which ends when the permit is finished or dropped.

@@ -7,7 +7,7 @@ mod position;
 mod schedule;
 mod visit;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -98,7 +98,7 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
             assign_at = now.after(ASSIGNMENT_INTERVAL);
             let mut tables = followed(&ring);
             has_tables = !tables.is_empty();
-            keep_own(&mut tables, &ring, gateway);
+            tables.retain(|table, _| gateway.is_worker(table.0 as usize));
             resting.retain(|table, _| tables.contains_key(table));
             schedule.assign(&tables, now);
             publish(gateway, &ring, &schedule, now);
@@ -135,16 +135,6 @@ fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
         }
     }
     tables
-}
-
-/// A table belongs to the first connected member from a position that its id gives.
-fn keep_own(tables: &mut BTreeMap<BucketId, u32>, ring: &Ring, gateway: &Gateway) {
-    let members = Vec::from_iter(ring.layout().members().iter().map(|member| member.node));
-    let up = BTreeSet::from_iter(members.iter().filter(|member| gateway.is_up(**member)));
-    tables.retain(|table, _| {
-        let (before, from) = members.split_at(table.0 as usize % members.len().max(1));
-        from.iter().chain(before).find(|member| up.contains(member)) == Some(&gateway.node())
-    });
 }
 
 fn publish(gateway: &Gateway, ring: &Ring, schedule: &Schedule, now: Moment) {

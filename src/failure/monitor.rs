@@ -2,7 +2,7 @@
 //! (SICK_NODES.md).
 //!
 //! A node judges its own disk and event loop, as in Lifeguard (Dadgar, Phillips and Currey, 2018), and its links by
-//! probes. Every judgement is relative to the other nodes, so a cluster that is overloaded as a whole has no sick node.
+//! probes. A short delay is judged relative to the other nodes, so a cluster that is overloaded as a whole has no sick node.
 //! Probes are sent on demand: a cluster whose replies come in time sends none.
 
 use std::collections::BTreeMap;
@@ -14,12 +14,16 @@ use super::peak::Peak;
 use super::probed_peer::{Lateness, ProbedPeer};
 use super::ranking::{Concern, Rank, Ranking};
 use super::stalls::Stalls;
+use crate::failpoints::{self, PlantedBug};
 use crate::message::probe::Probe;
 use crate::node::{IncarnationId, NodeId};
 use crate::time::Moment;
 
 /// A delay is a stall if it exceeds the tolerance, and this multiple of the other nodes' delays.
 const OUTLIER_FACTOR: u32 = 4;
+
+/// A delay of this many tolerances is a stall whatever the other nodes do: two seconds by default.
+const HANG_FACTOR: u32 = 40;
 
 /// The number of peers that are probed for comparison, for each link that has just stalled.
 const WITNESSES: usize = 4;
@@ -65,6 +69,10 @@ pub struct Monitor {
     reported_delay: Peak<2000>,
     disk_stalls: Stalls,
     cpu_stalls: Stalls,
+    /// When the disk last had a delay that no request outlasts.
+    disk_hung_at: Option<Moment>,
+    /// Since when every tick has been late by the tolerance.
+    lagging_since: Option<Moment>,
     /// When this node last resumed after a pause.
     resumed: Moment,
     /// Since when the good links reach no majority of the members.
@@ -87,6 +95,8 @@ impl Monitor {
             reported_delay: Peak::default(),
             disk_stalls: Stalls::default(),
             cpu_stalls: Stalls::default(),
+            disk_hung_at: None,
+            lagging_since: None,
             resumed: Moment::default(),
             cut_off_since: None,
             lacked_quorum_at: None,
@@ -145,6 +155,8 @@ impl Monitor {
                 peer.measure(now);
             }
             peer.set_report(report, now);
+            // A starved node may be paused again before its next tick, and would only ever see old reports.
+            self.judge_itself(now);
         }
     }
 
@@ -156,6 +168,7 @@ impl Monitor {
         self.disk.observe(delays.disk, now);
         self.lag.observe(delays.lag, now);
         self.reported_delay.observe(delays.disk.max(delays.lag), now);
+        self.judge_hangs(delays, now);
         self.judge_itself(now);
         self.judge_links(now);
         self.watch_troubles(now);
@@ -199,6 +212,7 @@ impl Monitor {
         let mut ranking = Ranking {
             sickness: self.sickness(now),
             lasting_sickness: self.lasting_sickness(now),
+            is_disk_hung: self.disk_hung_at.is_some_and(|at| now.since(at) < Duration::from_secs(1)),
             ..Ranking::default()
         };
         for (node, peer) in &self.peers {
@@ -243,10 +257,35 @@ impl Monitor {
         ranking
     }
 
+    /// Counts a stall for a delay that is too long whatever the peers do: they may hang too.
+    fn judge_hangs(&mut self, delays: Delays, now: Moment) {
+        if failpoints::is_planted(PlantedBug::JudgeOnlyByPeers) {
+            return;
+        }
+        let limit = HANG_FACTOR * self.tolerance;
+        if delays.lag >= self.tolerance {
+            if now.since(*self.lagging_since.get_or_insert(now)) >= limit {
+                self.cpu_stalls.count(now);
+            }
+            // A paused process is slow to see its syncs end.
+            return;
+        }
+        self.lagging_since = None;
+        if delays.disk >= limit {
+            self.disk_stalls.count(now);
+            self.disk_hung_at = Some(now);
+        }
+    }
+
     /// Counts a stall if this node's delay is an outlier for a majority of the peers that have reported theirs.
     fn judge_itself(&mut self, now: Moment) {
         let mut limits = Vec::new();
         for (report, age) in self.peers.values().filter_map(|peer| peer.report(now)) {
+            // A second slow node must not make the first one look normal.
+            if report.sickness.is_some_and(Sickness::is_local) && !failpoints::is_planted(PlantedBug::JudgeOnlyByPeers)
+            {
+                continue;
+            }
             // The peer may have stalled too since its report, as on shared storage.
             limits.push(self.limit(Duration::from_millis(report.delay_ms.into())) + age);
         }

@@ -44,6 +44,8 @@ pub struct Ranking {
     pub sickness: Option<Sickness>,
     /// This node's sickness if it has lasted for five seconds, and so needs an operator.
     pub lasting_sickness: Option<Sickness>,
+    /// Whether this node's disk takes longer than requests wait.
+    pub is_disk_hung: bool,
     /// Whether a peer has just reported itself as healthy.
     pub has_healthy_peer: bool,
     /// The nodes that are not healthy, including this node.
@@ -94,6 +96,23 @@ impl Ranking {
         }
         // Of two owners, the other one has no quorum either.
         owners.len() > 2 && owners.iter().all(|other| *other == owner || self.bad_links.contains(&(owner, *other)))
+    }
+
+    /// The member that does a job for the whole cluster, as the node `own` sees it: the first one from the position `start`
+    /// on that is up, and has not been sick for five seconds. Nodes may disagree, so the job must bear a second worker.
+    pub fn worker(&self, layout: &Layout, start: usize, own: NodeId, is_up: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let members = layout.members();
+        let order = members.iter().cycle().skip(start % members.len().max(1)).take(members.len());
+        let mut up = order.map(|member| member.node).filter(|node| *node == own || is_up(*node)).peekable();
+        let first = up.peek().copied();
+        if failpoints::is_planted(PlantedBug::KeepWorkAtASickNode) {
+            return first;
+        }
+        let is_sick = |node: NodeId| {
+            if node == own { self.lasting_sickness.is_some() } else { self.slow_since.contains_key(&node) }
+        };
+        // If all are sick, each node tries, since none can count on another.
+        up.find(|node| !is_sick(*node)).or_else(|| layout.member(own).map(|member| member.node))
     }
 
     /// Whether no request needs a detour.

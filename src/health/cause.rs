@@ -243,7 +243,7 @@ impl Cause {
 
 fn symptom(sickness: Sickness) -> &'static str {
     match sickness {
-        Sickness::Disk => "its disk is much slower than those of its peers",
+        Sickness::Disk => "its disk hangs, or is much slower than those of its peers",
         Sickness::Cpu => "its process pauses, or is starved of CPU",
         Sickness::Network => "its network links stall",
         Sickness::NoQuorum => "its network links reach no majority of the members",

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cause::Cause;
 use super::observations::{Observations, confirmed_sickness, unreachable_from};
 use crate::membership::MemberState;
-use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, StatusDescription};
+use crate::message::client::{
+    ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, Sickness, StatusDescription,
+};
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
@@ -107,7 +109,8 @@ fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
 fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause> {
     let (node, mut causes) = (status.node, of_files(status));
     let from = unreachable_from(seen, status);
-    if !from.is_empty() {
+    // Peers take a node for down if it answers no write, which is no fault of the network.
+    if !from.is_empty() && !status.sickness.is_some_and(Sickness::is_local) {
         causes.push(Cause::Unreachable { node, from });
     }
     if let Some(sickness) = confirmed_sickness(seen, status) {

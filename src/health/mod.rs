@@ -120,7 +120,7 @@ fn serving(seen: &Observations<'_>) -> Serving {
         if !status.lacks_slices() {
             serving.reading.insert(status.node);
         }
-        if status.disk.is_none_or(|disk| disk.pressure() < DiskPressure::Full) {
+        if !status.is_disk_hung && status.disk.is_none_or(|disk| disk.pressure() < DiskPressure::Full) {
             serving.writing.insert(status.node);
         }
     }

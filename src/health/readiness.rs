@@ -65,7 +65,9 @@ impl Readiness {
         // A sick node is better than none. Bad links may be a network partition, in which clients reach no other node.
         if self.has_healthy_peer {
             match self.sickness {
-                Some(Sickness::Disk) => return Err("it is sick: its disk is much slower than those of its peers"),
+                Some(Sickness::Disk) => {
+                    return Err("it is sick: its disk hangs, or is much slower than those of its peers");
+                }
                 Some(Sickness::Cpu) => return Err("it is sick: its process pauses, or is starved of CPU"),
                 Some(Sickness::Network | Sickness::NoQuorum) | None => {}
             }

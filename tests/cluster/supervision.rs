@@ -9,11 +9,11 @@ use futures::StreamExt;
 
 use crate::cluster::with_nodes;
 
-/// The actors in the drawing of `actors/lib.rs`, apart from the two headings.
+/// The actors in the drawing of `actors/lib.rs`, apart from the two headings, and the indexer, which another crate starts.
 fn drawn() -> Vec<&'static str> {
     let entries = include_str!("../../actors/lib.rs").lines().filter_map(|line| Some(line.split_once("── ")?.1));
     let names = entries.filter_map(|entry| entry.split("  ").next()?.split(" ×").next());
-    names.filter(|name| !["extension", "shard"].contains(name)).collect()
+    names.filter(|name| !["extension", "shard", "indexer"].contains(name)).collect()
 }
 
 #[test]

@@ -75,6 +75,9 @@ pub struct StatusDescription {
     /// its peers. Since cluster version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub sickness: Option<Sickness>,
+    /// Whether the node is sick, and its disk takes longer than requests wait.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub is_disk_hung: bool,
     /// Left out until the node has had a part in a transaction or a snapshot read.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub transactions: TransactionCounters,
