@@ -432,6 +432,12 @@ impl Bucket {
     }
 }
 
+/// Whether a bucket of this name belongs to the nodes, so that no client may write its keys.
+#[inline]
+pub fn is_of_nodes(name: &str) -> bool {
+    name.starts_with('@')
+}
+
 /// Whether a text is a valid name of a user: 1 to 64 letters, digits, '-', '_' or '.'.
 pub fn is_plain_name(name: &str) -> bool {
     name.len() <= limits::PLAIN_NAME_LEN_MAX && is_bucket_name(name)

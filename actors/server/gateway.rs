@@ -201,7 +201,7 @@ impl Gateway {
 
     /// The node itself as a caller, which may read and write every bucket.
     pub fn own_caller(&self) -> Caller {
-        Caller::of_extension()
+        Caller::of_extension().as_node()
     }
 
     /// The node's current layout and buckets.

@@ -5,7 +5,7 @@ mod offer;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use cartwheel::bucket::Bucket;
+use cartwheel::bucket::{Bucket, SCRIPTS_BUCKET};
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel::key::BucketId;
 use cartwheel::layout::LayoutState;
@@ -144,8 +144,10 @@ impl Salvage {
         let Some((bucket, key)) = parsed.and_then(locate) else {
             return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
-        // The record of a transaction means nothing without its intents, and the indexer indexes salvaged items.
-        if bucket.holds_transactions() || bucket.holds_indexes() || is_indexer_position(&bucket.name, &key) {
+        // The record of a transaction means nothing without its intents, the indexer indexes salvaged items, and clients
+        // load their scripts again.
+        let is_derived = bucket.holds_transactions() || bucket.holds_indexes() || bucket.name == SCRIPTS_BUCKET;
+        if is_derived || is_indexer_position(&bucket.name, &key) {
             return None;
         }
         let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);

@@ -7,7 +7,7 @@ mod request;
 mod users;
 
 pub use edit::HashedChange;
-pub use request::{Audited, audited, bucket_of};
+pub use request::{Audited, audited, bucket_of, check_not_of_nodes};
 pub use users::{Authority, Principal, node_of};
 pub use users::{User, Users};
 

@@ -2,11 +2,13 @@
 
 use serde_json::json;
 
+use crate::bucket::is_of_nodes;
 use crate::limits::{PLAIN_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::{
     BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
     RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
+use crate::message::client::{Delete, ErrorKind, Put};
 use crate::message::client::{MetadataExport, Query, Transact, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
@@ -36,6 +38,19 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         _ => return Ok(None),
     };
     bucket.map(Some).map_err(RequestError::malformed)
+}
+
+/// Refuses a client's write of a key in a bucket of the nodes, whatever the client's roles. Nothing would repair the bucket.
+#[inline]
+pub fn check_not_of_nodes(kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
+    match bucket {
+        Some(name) if is_of_nodes(name) && matches!(kind, Put::KIND | Delete::KIND) => {
+            let message =
+                format!("only the nodes write the bucket {name:.64}: write the table or the bucket that it serves");
+            Err(RequestError::Other { kind: ErrorKind::NotAllowed, message })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// An administrative command, as the audit log has it.

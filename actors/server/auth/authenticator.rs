@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cartwheel::auth::check_not_of_nodes;
 use cartwheel::auth::{PasswordHash, Principal, node_of};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{Login, Password, RequestError};
@@ -195,7 +196,7 @@ impl Authenticator {
 
     /// Checks a request against the permission column of the message table. `bucket` is the bucket that it names.
     pub fn authorize(&self, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
-        self.authorize_principal(&caller.principal, kind, bucket)
+        if caller.is_node { Ok(()) } else { self.authorize_principal(&caller.principal, kind, bucket) }
     }
 
     pub fn authorize_principal(
@@ -204,6 +205,7 @@ impl Authenticator {
         kind: Kind,
         bucket: Option<&str>,
     ) -> Result<(), RequestError> {
+        check_not_of_nodes(kind, bucket)?;
         if !self.is_on {
             return Ok(());
         }

@@ -17,6 +17,8 @@ pub struct Caller {
     pub(crate) principal: Principal,
     pub(super) address: IpAddr,
     account: Arc<Account>,
+    /// Whether the node itself is the caller, and so may write the buckets of the nodes.
+    pub(super) is_node: bool,
 }
 
 impl Caller {
@@ -25,7 +27,7 @@ impl Caller {
         if let Principal::User { name, .. } = &principal {
             holders.push(Holder::User(name.clone()));
         }
-        Self { principal, address, account: memory.open(holders) }
+        Self { principal, address, account: memory.open(holders), is_node: false }
     }
 
     pub fn principal(&self) -> &Principal {
@@ -37,15 +39,20 @@ impl Caller {
         &self.account
     }
 
-    /// An extension may read and write every bucket.
+    /// An extension may read every bucket, and write all but those of the nodes.
     pub(crate) fn of_extension() -> Self {
-        Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into(), account: Arc::default() }
+        Self {
+            principal: Principal::Anonymous,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            account: Arc::default(),
+            is_node: false,
+        }
     }
 
     /// The node itself, at the cost of this caller's memory: for the buckets that the node keeps on the caller's behalf.
     #[must_use]
     pub fn as_node(&self) -> Self {
-        Self { principal: Principal::Anonymous, ..self.clone() }
+        Self { principal: Principal::Anonymous, is_node: true, ..self.clone() }
     }
 
     pub(crate) fn audit(&self, Audited { command, arguments }: &Audited, outcome: &str) {

@@ -1,7 +1,7 @@
 //! Salvage of one record: compares a lost node's values with the cluster's values, and writes the missing values.
 
 use bytes::Bytes;
-use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::bucket::{Bucket, ValueType, is_of_nodes};
 use cartwheel::crdt::counter;
 use cartwheel::key::BucketId;
 use cartwheel::time::WallTime;
@@ -93,7 +93,8 @@ impl Offers {
             offered.missing += 1;
             offered.older += usize::from(is_older);
             found.extend((policy.value_type == ValueType::Set).then(|| value.clone()));
-            if self.writes && (self.writes_older || !is_older) {
+            // No client writes the tags of a table there. The operator reads the line, and tags the table again.
+            if self.writes && !is_of_nodes(&policy.name) && (self.writes_older || !is_older) {
                 // The put has no context: the lost value is concurrent with the cluster's current values.
                 let bucket = self.client.bucket(&policy.name);
                 match policy.value_type {
