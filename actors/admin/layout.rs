@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use actix::Addr;
 use cartwheel::auth::{Authority, Principal};
-use cartwheel::cluster::{Reports, check_quorum_warnings};
+use cartwheel::cluster::{Reports, check_guarantees};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
@@ -140,7 +140,7 @@ impl LayoutAdmin {
     pub(super) async fn check_plan(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
         // Readiness comes first: an operator who forces the quorums then knows that nothing else is overridden.
         self.check_ready(plan).await?;
-        check_quorum_warnings(&plan.warnings)
+        check_guarantees(plan)
     }
 
     /// Adds the bytes that each change of replication moves, if the sizes of the buckets are known.

@@ -114,7 +114,7 @@ struct Remove {
 #[derive(Debug, Args)]
 struct Force {
     /// Assign partitions even to nodes that are down, unreachable for peers, or short of disk space, and accept
-    /// a replication that weakens the quorums of a bucket
+    /// a replication that weakens the quorums of a bucket, or takes replicas from several buckets
     #[arg(long)]
     force: bool,
 }

@@ -31,6 +31,6 @@ pub use progress::Progress;
 pub use readiness::{ReadinessError, check_readiness, check_staying_owners, dropped_replicas};
 pub use reidentify::{ReidentifyError, reidentify};
 pub use removal::RemovalError;
-pub use replication::{TooFewMembers, check_quorum_warnings};
+pub use replication::{TooFewMembers, check_guarantees};
 pub use stage::StageError;
 pub use voter::{EpochVote, VOTE_KEY, Voter};

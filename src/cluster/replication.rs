@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bucket::{Bucket, BucketError};
+use crate::bucket::{Bucket, BucketError, is_of_nodes};
 use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use crate::layout::{Epoch, KeyspaceLayout};
 use crate::limits::N_DEFAULT;
-use crate::message::client::{BucketQuorums, KeyspaceDescription, PlanWarning, ReplicationChange, RequestError};
+use crate::message::client::{
+    BucketQuorums, KeyspaceDescription, PlanWarning, PlannedLayout, ReplicationChange, RequestError,
+};
 use crate::node::NodeId;
 use crate::quorum::majority;
 use crate::ring::Ring;
@@ -62,6 +64,11 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         if epoch.next_replication(keyspace) == *replication {
             return Ok(None);
+        }
+        // A plan needs no force if the keyspace has one bucket of clients, which the operator must then have named.
+        if is_of_nodes(bucket) && replication.n() < epoch.replication(keyspace).n() {
+            let cause = format!("{bucket} shares its replicas with the buckets that it serves: name one of those");
+            return Err(RequestError::LayoutRefused { cause });
         }
         let mut next = epoch.revised(|_| {});
         if epoch.replication(keyspace) == *replication {
@@ -289,9 +296,21 @@ impl Ring {
     }
 }
 
-/// Refuses a plan that weakens the guarantee of a bucket. The operator may force such a plan.
-pub fn check_quorum_warnings(warnings: &[PlanWarning]) -> Result<(), RequestError> {
-    for warning in warnings {
+/// Refuses a plan that weakens the guarantee of a bucket, with all causes. The operator may force such a plan.
+pub fn check_guarantees(plan: &PlannedLayout) -> Result<(), RequestError> {
+    let mut causes = Vec::new();
+    for change in &plan.replication {
+        if let Some(buckets) = change.shared_loss() {
+            causes.push(format!(
+                "the buckets {} share the keyspace {}, and would all go from {} to {} replica(s): drop the change with `cluster clear`, and create a bucket with `--keyspace own` instead, or override with --force",
+                buckets.join(", "),
+                change.keyspace,
+                change.from.n(),
+                change.to.n()
+            ));
+        }
+    }
+    for warning in &plan.warnings {
         let cause = match warning {
             PlanWarning::NoOverlap { buckets } => format!(
                 "r and w of the buckets {} would no longer overlap, so a get could miss an acknowledged put: set both to `quorum` or `local` with `bucket update`, or override with --force",
@@ -303,9 +322,9 @@ pub fn check_quorum_warnings(warnings: &[PlanWarning]) -> Result<(), RequestErro
             ),
             _ => continue,
         };
-        return Err(RequestError::LayoutRefused { cause });
+        causes.push(cause);
     }
-    Ok(())
+    if causes.is_empty() { Ok(()) } else { Err(RequestError::LayoutRefused { cause: causes.join("; ") }) }
 }
 
 fn in_zone(candidates: &[Candidate], zone: &str) -> Vec<Candidate> {

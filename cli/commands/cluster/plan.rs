@@ -141,6 +141,11 @@ fn replication_change(change: &ReplicationChange, partitions: u32) -> String {
     let heading = output::wrapped(&format!("keyspace {keyspace}: the replication changes from {from} to {to}"));
     let dropped = dropped_replicas(change, partitions);
     let mut text = format!("{heading}\n{moved} partition replicas move{bytes}; {dropped} are dropped\n{table}");
+    if let Some(buckets) = change.shared_loss() {
+        let warning =
+            format!("warning: all these buckets lose replicas, so the commit needs --force: {}", buckets.join(", "));
+        text = format!("{text}\n{}", output::wrapped(&warning));
+    }
     if to.n() == 1 {
         text += "\nwarning: with one replica, the loss of a disk loses keys";
     }

@@ -134,7 +134,7 @@ fn a_plan_that_weakens_the_quorums_of_a_bucket_needs_force() {
     let check = |bucket: Bucket, replication, zones: &[&str]| {
         let ring = staged(&created(&ring(7), bucket).unwrap(), replication);
         let plan = ring.describe_plan(&ring.plan(&list(zones)).unwrap());
-        check_quorum_warnings(&plan.warnings).map_err(|error| error.to_string())
+        check_guarantees(&plan).map_err(|error| error.to_string())
     };
     let numeric = Bucket { keyspace: Some(Keyspace(3)), ..bucket("numeric", 5, 2, 4) };
     assert_eq!(check(numeric.clone(), "5", &[""; 7]), Ok(()));

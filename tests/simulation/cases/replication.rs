@@ -110,7 +110,7 @@ pub fn data_centre_is_added_and_retired(seed: u64) -> Simulation {
         for node in DC1.map(NodeId) {
             second.change_member(MemberChange { node, state: MemberState::Leaving }).await?;
         }
-        let epoch = second.commit_layout().await?.epoch;
+        let epoch = second.force_layout().await?.epoch;
         until_phase(&cluster, &second, epoch, Phase::Stable).await?;
         expect_all(&cluster, &second, "carts", "apart").await?;
         let mut watch = second.bucket("carts").watch().cursor(cursor).heartbeat(Duration::ZERO);
@@ -210,7 +210,8 @@ pub fn shrink_beside_stale_owners(seed: u64) -> Simulation {
         cluster.inject(cluster.now(), Fault::Mend(apart.clone()));
         cluster.sleep(secs(3)).await;
         stage(&client, "values", "3").await?;
-        let epoch = client.commit_layout().await?.epoch;
+        client.commit_layout().await.err().ok_or("a bucket that was not named has lost replicas")?;
+        let epoch = client.force_layout().await?.epoch;
         until_phase(&cluster, &client, epoch, Phase::Stable).await?;
         cluster.inject(cluster.now(), Fault::Cut(apart.clone()));
         cluster.sleep(secs(3)).await;

@@ -222,6 +222,18 @@ pub struct ReplicationChange {
     pub bytes: Option<u64>,
 }
 
+impl ReplicationChange {
+    /// The buckets that lose replicas, if they are several: an operator names only one bucket to stage a change. Such a plan
+    /// needs `force`. The buckets that only serve another bucket of the keyspace are left out.
+    pub fn shared_loss(&self) -> Option<Vec<&str>> {
+        let names = self.buckets.iter().map(|bucket| bucket.name.as_str());
+        let names = Vec::from_iter(
+            names.filter(|name| !crate::bucket::is_of_nodes(name) || *name == crate::bucket::SCRIPTS_BUCKET),
+        );
+        (self.to.n() < self.from.n() && names.len() > 1).then_some(names)
+    }
+}
+
 /// The consistency levels of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
