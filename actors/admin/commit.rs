@@ -7,6 +7,7 @@ use std::time::Duration;
 use cartwheel::cluster::{CancelError, CommandId, check_readiness, check_staying_owners};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
+use cartwheel::membership::PHI_DOWN;
 use cartwheel::membership::check_force_removal;
 use cartwheel::message::client::{ClusterDescription, LayoutCommit, PlannedLayout, RequestError};
 use cartwheel::message::clock::ClockQuery;
@@ -59,7 +60,7 @@ impl LayoutAdmin {
         let moved = ring.describe_plan(&next).moved;
         let by = (self.node, self.clock.wall());
         let next = next.committed(&ring.layout().state().epoch, moved, by);
-        let epoch = self.agree(&ring, &next, VOTE_TIMEOUT).await?;
+        let epoch = self.agree(&ring, &next, VOTE_TIMEOUT, 0).await?;
         let planned = ring.describe_plan(&epoch);
         match epoch.is_like(&next) {
             true => Ok(planned),
@@ -72,9 +73,15 @@ impl LayoutAdmin {
 
     /// Runs Paxos, then adopts and returns the chosen epoch, which may differ from `next`. `timeout` applies to each
     /// vote.
-    pub(super) async fn agree(&self, ring: &Ring, next: &Epoch, timeout: Duration) -> Result<Epoch, RequestError> {
+    pub(super) async fn agree(
+        &self,
+        ring: &Ring,
+        next: &Epoch,
+        timeout: Duration,
+        lost_races: u64,
+    ) -> Result<Epoch, RequestError> {
         let epoch = if ring.may_propose(self.node, next) {
-            self.clone().propose(next.clone(), timeout).await?
+            self.clone().propose(next.clone(), timeout, lost_races).await?
         } else {
             self.propose_through_a_member(ring, next).await?
         };
@@ -108,7 +115,7 @@ impl LayoutAdmin {
     }
 
     /// Proposes `next` from this node, then adopts and returns the chosen epoch.
-    pub(super) async fn propose(self, next: Epoch, timeout: Duration) -> Result<Epoch, RequestError> {
+    pub(super) async fn propose(self, next: Epoch, timeout: Duration, lost_races: u64) -> Result<Epoch, RequestError> {
         let ring = self.ring.current();
         ring.check_next(&next)?;
         let voters = ring.voters(&next, self.members.current().list());
@@ -116,10 +123,14 @@ impl LayoutAdmin {
             node: self.node,
             peers: &self.peers,
             base: &ring.layout().state().epoch,
+            ring: &self.ring,
+            lost_races,
             entropy: self.entropy.fork(),
             timeout,
         };
-        let (epoch, ballot) = proposer.propose(next, &voters).await?;
+        let (epoch, ballot) = proposer.propose(next, &voters).await.map_err(|error| {
+            error.undecided(|voter| self.members.current().phi(voter, self.clock.now()) >= PHI_DOWN)
+        })?;
         let chosen = FollowChosen(ring.layout().state().next(epoch.clone()), ballot);
         flatten(self.node, self.ring_actor.send(chosen).await).map_err(undecided)?;
         Ok(epoch)

@@ -79,7 +79,7 @@ impl LayoutAdmin {
             async move { Ok(history) }
         });
         let admin = self.clone();
-        router.route(move |LayoutPropose { epoch }| admin.clone().propose(epoch, VOTE_TIMEOUT));
+        router.route(move |LayoutPropose { epoch }| admin.clone().propose(epoch, VOTE_TIMEOUT, 0));
         let (node, ring_actor) = (self.node, self.ring_actor.clone());
         router.route(move |LayoutPush { state }| {
             let followed = ring_actor.send(Follow(state));

@@ -17,7 +17,10 @@ use cartwheel::message::client::{LayoutCancel, LayoutStage, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
+use futures::StreamExt;
 use futures::future::{join, join_all};
+use futures::stream::FuturesUnordered;
+use tokio::sync::{Mutex, MutexGuard};
 
 use super::LayoutAdmin;
 use super::layout::undecided;
@@ -45,6 +48,8 @@ pub struct MetadataAdmin {
     pub source: LayoutSource,
     /// The newest protocol version that this node speaks.
     pub version: u16,
+    /// The queue of this node's changes, which would otherwise preempt each other.
+    pub turn: Arc<Mutex<()>>,
 }
 
 impl MetadataAdmin {
@@ -262,9 +267,12 @@ impl MetadataAdmin {
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Arc<Ring>, RequestError> {
         let deadlines = self.deadlines(wait);
+        let queued = deadlines.last_attempt.since(self.layouts.clock.now()) / 2;
+        let turn = tokio::time::timeout(queued, self.turn.lock()).await.map_err(|_| RequestError::overloaded())?;
+        let mut turn = Some(turn);
         loop {
             let ring = self.decide(deadlines, &next).await?;
-            match self.tell_all(&ring).await {
+            match ring.check_saved(&self.push(&ring, turn.take()).await) {
                 Ok(()) => return Ok(ring),
                 Err(error) => self.pause_or_fail(error, deadlines).await?,
             }
@@ -281,6 +289,7 @@ impl MetadataAdmin {
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Arc<Ring>, RequestError> {
         let mut proposed_after = None;
+        let mut lost_races = 0;
         loop {
             let ring = self.layouts.ring.current();
             let revision = ring.layout().state().epoch.revision();
@@ -289,6 +298,13 @@ impl MetadataAdmin {
             let Some(next) = next(&ring).map_err(refusal)? else {
                 return Ok(ring);
             };
+            if !is_proposed && proposed_after.take().is_some() {
+                // Another layout has taken the revision of the proposal, so the command has had no effect.
+                if self.layouts.clock.now() >= deadlines.last_attempt {
+                    return Err(RequestError::overloaded());
+                }
+                lost_races += 1;
+            }
             self.layouts.authorize(&ring).map_err(refusal)?;
             let next = ring.with_transaction_buckets(next, &mut *self.layouts.entropy.fork());
             let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
@@ -303,8 +319,15 @@ impl MetadataAdmin {
                 self.retire_database(&ring, number).await?;
             }
             proposed_after = Some(revision);
-            if let Err(error) = self.layouts.agree(&ring, &next, deadlines.vote).await {
-                self.pause_or_fail(undecided(error), deadlines).await?;
+            let has_moved_on = || self.layouts.ring.read().layout().state().epoch.revision() != revision;
+            if let Err(error) = self.layouts.agree(&ring, &next, deadlines.vote, lost_races).await {
+                // A voter that has refused may follow a newer layout. The fetch is short, to leave time for the reply.
+                if !has_moved_on() {
+                    let _ = tokio::time::timeout(PUSH_TIMEOUT.min(deadlines.vote / 8), self.source.ask_all()).await;
+                }
+                if !has_moved_on() {
+                    self.pause_or_fail(undecided(error), deadlines).await?;
+                }
             }
         }
     }
@@ -314,7 +337,7 @@ impl MetadataAdmin {
         if failpoints::is_planted(PlantedBug::ReuseDatabaseAtOnce) {
             return Ok(());
         }
-        let saved = self.push(ring).await;
+        let saved = self.push(ring, None).await;
         let mut silent = Vec::new();
         for member in self.layouts.describe().members {
             if !member.is_gone() && !saved.contains(&member.node) {
@@ -342,24 +365,26 @@ impl MetadataAdmin {
             return Err(error);
         }
         let ring = self.layouts.ring.current();
-        let exchange = join(self.source.ask_all(), self.tell_all(&ring));
+        let exchange = join(self.source.ask_all(), self.push(&ring, None));
         let _ = join(tokio::time::timeout(PUSH_TIMEOUT, exchange), tokio::time::sleep(PAUSE)).await;
         Ok(())
     }
 
-    /// Pushes the layout to all nodes. A majority must save the layout, or a node could tell clients that a new bucket
-    /// does not exist.
-    async fn tell_all(&self, ring: &Ring) -> Result<(), RequestError> {
-        ring.check_saved(&self.push(ring).await)
-    }
-
-    /// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one.
-    async fn push(&self, ring: &Ring) -> BTreeSet<NodeId> {
+    /// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one. A majority must save
+    /// the layout, or a node could tell clients that a new bucket does not exist. That majority can vote on the next
+    /// change, so the `turn` ends with it.
+    async fn push(&self, ring: &Ring, mut turn: Option<MutexGuard<'_, ()>>) -> BTreeSet<NodeId> {
         let peers = &self.layouts.peers;
-        let pushes =
-            peers.nodes().map(async |node| push_layout(peers, ring, node, PUSH_TIMEOUT).await.ok().map(|()| node));
-        let saved = join_all(pushes).await.into_iter().flatten();
-        saved.chain([self.layouts.node]).collect()
+        let push = async |node| push_layout(peers, ring, node, PUSH_TIMEOUT).await.ok().map(|()| node);
+        let mut pushes = FuturesUnordered::from_iter(peers.nodes().map(push));
+        let mut saved = BTreeSet::from([self.layouts.node]);
+        while let Some(node) = pushes.next().await {
+            saved.extend(node);
+            if turn.is_some() && ring.check_saved(&saved).is_ok() {
+                turn = None;
+            }
+        }
+        saved
     }
 }
 

@@ -9,11 +9,13 @@ use cartwheel::layout::{Epoch, MetadataDelta, Revision};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPrepare;
 use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use super::layout_transfer::ask_to_accept;
 use crate::bridge::Peers;
+use crate::runtime::Snapshot;
 
 /// The most Paxos attempts per request. Another proposer may preempt an attempt.
 const ATTEMPTS: usize = 10;
@@ -30,15 +32,19 @@ pub enum ProposalError {
     /// Too few members can vote.
     #[error(transparent)]
     Missing(#[from] VotersMissing),
-    /// Competing proposals preempted every Paxos attempt.
-    #[error("{ATTEMPTS} attempts were preempted by other proposals: try again")]
+    /// Competing proposals preempted every Paxos attempt, or one of them was chosen.
+    #[error("other proposals came first: try again")]
     Preempted,
 }
 
-impl From<ProposalError> for RequestError {
-    fn from(error: ProposalError) -> Self {
-        let cause = error.to_string();
-        Self::LayoutUndecided { cause }
+impl ProposalError {
+    /// `is_down` says whether gossip has a member as down.
+    pub fn undecided(self, is_down: impl Fn(NodeId) -> bool) -> RequestError {
+        let cause = match &self {
+            Self::Missing(missing) => format!("{missing}: {}", missing.advice(is_down)),
+            Self::Preempted => self.to_string(),
+        };
+        RequestError::LayoutUndecided { cause }
     }
 }
 
@@ -47,6 +53,9 @@ pub struct Proposer<'a> {
     pub peers: &'a Peers,
     /// The epoch that the proposal follows.
     pub base: &'a Epoch,
+    pub ring: &'a Snapshot<Ring>,
+    /// The races that the command has lost. Each raises its first round, so that no node loses all races.
+    pub lost_races: u64,
     /// Jitter for the retries of competing proposers.
     pub entropy: Box<dyn Entropy + Send>,
     /// The timeout of a vote.
@@ -56,7 +65,7 @@ pub struct Proposer<'a> {
 impl Proposer<'_> {
     /// Runs Paxos. Returns the chosen epoch, which may come from another proposer, and the winning ballot.
     pub async fn propose(mut self, epoch: Epoch, voters: &Voters) -> Result<(Epoch, Ballot), ProposalError> {
-        let mut round = voters.first_round();
+        let mut round = voters.first_round() + self.lost_races;
         for _ in 0..ATTEMPTS {
             let proposal = Proposal::begin(self.node, round, voters.clone(), epoch.clone());
             let ballot = proposal.ballot();
@@ -67,7 +76,13 @@ impl Proposer<'_> {
                 ProposalStep::Send(..) | ProposalStep::Wait => {}
             }
             let pause = self.entropy.next_u64() % PAUSE_MAX_MS;
-            tokio::time::sleep(Duration::from_millis(pause)).await;
+            let changed = self.ring.changed();
+            if self.ring.read().layout().state().epoch.revision() == epoch.after {
+                let _ = tokio::time::timeout(Duration::from_millis(pause), changed).await;
+            }
+            if self.ring.read().layout().state().epoch.revision() != epoch.after {
+                break;
+            }
         }
         Err(ProposalError::Preempted)
     }

@@ -120,6 +120,7 @@ impl Routes<'_> {
         MetadataAdmin {
             layouts,
             version: self.identity.versions.max,
+            turn: Arc::default(),
             source: LayoutSource {
                 peers: self.peers.clone(),
                 ring: self.shards.ring.clone(),

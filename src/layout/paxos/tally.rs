@@ -42,11 +42,7 @@ pub(super) enum Outcome {
 
 /// Too few voters are available for Paxos.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{available} of {members} members can vote, and {required} have to{}: start the others, or force-remove all permanently lost members with {}",
-    causes(silent, rejected),
-    if *is_majority_up { "`cluster replace --lost` or `cluster remove`" } else { "`cluster commit --without`" }
-)]
+#[error("{available} of {members} members can vote, and {required} have to{}", causes(silent, rejected))]
 pub struct VotersMissing {
     /// The number of voters that have to agree: a majority, or all voters if too many votes are lost.
     pub required: usize,
@@ -60,6 +56,26 @@ pub struct VotersMissing {
     pub silent: Vec<NodeId>,
     /// The voters that may not vote, with their reasons.
     pub rejected: Vec<(NodeId, String)>,
+}
+
+impl VotersMissing {
+    /// What an operator can do. `is_down` says whether gossip has a member as down: a lost race, or a node that has
+    /// just stopped, is no reason to give up a member's data.
+    pub fn advice(&self, is_down: impl Fn(NodeId) -> bool) -> String {
+        let down = Vec::from_iter(self.silent.iter().filter(|voter| is_down(**voter)).map(NodeId::to_string));
+        if self.silent.is_empty() {
+            return "try again".to_owned();
+        }
+        if down.is_empty() {
+            return "start the others".to_owned();
+        }
+        let command = if self.is_majority_up {
+            "`cluster replace --lost` or `cluster remove`"
+        } else {
+            "`cluster commit --without`"
+        };
+        format!("start the others, or force-remove {} with {command} if permanently lost", down.join(", "))
+    }
 }
 
 impl Tally {

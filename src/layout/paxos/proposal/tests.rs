@@ -118,7 +118,12 @@ fn a_missing_paxos_quorum_is_an_error_that_lists_the_unavailable_voters() {
     assert_eq!(missing.silent, [NodeId(2)]);
     assert_eq!(
         missing.to_string(),
-        "1 of 3 members can vote, and 2 have to; no reply from node-2; node-3 can't vote: its store is new: start the others, or force-remove all permanently lost members with `cluster replace --lost` or `cluster remove`"
+        "1 of 3 members can vote, and 2 have to; no reply from node-2; node-3 can't vote: its store is new"
+    );
+    assert_eq!(missing.advice(|_| false), "start the others");
+    assert_eq!(
+        missing.advice(|_| true),
+        "start the others, or force-remove node-2 with `cluster replace --lost` or `cluster remove` if permanently lost"
     );
 }
 
@@ -190,7 +195,9 @@ fn a_minority_is_advised_to_commit_without_the_lost_members() {
     let request = Request::Prepare(proposal.ballot());
     proposal.on_silence(NodeId(2), &request);
     proposal.on_silence(NodeId(3), &request);
-    assert!(matches!(proposal.step(), ProposalStep::Missing(missing) if missing.to_string().ends_with("--without`")));
+    assert!(
+        matches!(proposal.step(), ProposalStep::Missing(missing) if missing.advice(|_| true).contains("--without`"))
+    );
 }
 
 fn forgetful() -> Result<Promise<char>, Refused> {
