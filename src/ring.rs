@@ -34,6 +34,8 @@ pub struct Ring {
     names: BTreeMap<BucketId, String>,
     /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
     emptied: BTreeMap<BucketId, Moment>,
+    /// The policy of each linearizable bucket before its last truncation, by name.
+    truncated: BTreeMap<String, Arc<Bucket>>,
     feeds: Arc<[BucketId]>,
     /// One bucket for each combination of keyspace and quorums: thousands of tables share one.
     quorum_policies: Vec<Arc<Bucket>>,
@@ -66,6 +68,7 @@ impl Ring {
             set_policies: BTreeMap::new(),
             names: BTreeMap::new(),
             emptied: BTreeMap::new(),
+            truncated: BTreeMap::new(),
             feeds: Arc::default(),
             quorum_policies: Vec::new(),
             databases: BTreeMap::new(),
@@ -89,6 +92,12 @@ impl Ring {
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
         let emptied = self.emptied.iter().filter(|(id, _)| ring.names.contains_key(id));
         ring.emptied = emptied.map(|(id, at)| (*id, *at)).collect();
+        for old in self.truncated.values().chain(self.buckets.values()) {
+            let is_replaced = |new: &Arc<Bucket>| new.id != old.id && new.keyspace() == old.keyspace();
+            if old.is_linearizable() && ring.buckets.get(&old.name).is_some_and(is_replaced) {
+                ring.truncated.insert(old.name.clone(), Arc::clone(old));
+            }
+        }
         ring
     }
 
@@ -248,6 +257,21 @@ impl Ring {
     /// Whether a bucket was deleted or truncated, as opposed to one that this node does not know yet.
     pub fn is_deleted(&self, id: BucketId) -> bool {
         !self.names.contains_key(&id) && self.layout.state().epoch.metadata.deleted.iter().rev().any(|own| *own == id)
+    }
+
+    /// The policy that a linearizable bucket had under this id, if the bucket's last truncation has deleted the id.
+    pub fn truncated(&self, id: BucketId) -> Option<&Arc<Bucket>> {
+        self.truncated.values().find(|old| old.id == id && self.is_deleted(id))
+    }
+
+    /// Fails if a bucket that a request has begun with was truncated or deleted since. The request must have had no effect.
+    pub fn check_not_deleted(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        if !self.is_deleted(bucket.id) {
+            return Ok(());
+        }
+        self.bucket(&bucket.name)?;
+        let message = format!("the bucket {:?} was truncated during the request: send it again", bucket.name);
+        Err(RequestError::Other { kind: crate::message::client::ErrorKind::Retry, message })
     }
 
     pub fn last_deleted(&self) -> Option<BucketId> {

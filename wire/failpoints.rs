@@ -516,6 +516,8 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
+    /// A proposer retries the requests of a truncated or deleted bucket until their timeout.
+    RetryInADeletedBucket,
     /// A node compares its delays only with those of its peers, also of the sick ones.
     JudgeOnlyByPeers,
     /// The indexer's tables stay with a sick node.

@@ -46,7 +46,10 @@ impl Queries {
         let deadline = clock.now().after(wait);
         let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query)?;
         while let Some(round) = page.next_round(&ring.current(), *node)? {
-            let Found { mut keys, reached } = self.ask_owners(round, deadline).await?;
+            let found = self.ask_owners(round, deadline).await;
+            // The owners refuse a bucket that is gone, which is no lack of a quorum.
+            ring.read().check_not_deleted(page.bucket())?;
+            let Found { mut keys, reached } = found?;
             while !keys.is_empty() && page.room() > 0 {
                 let rest = keys.split_off(keys.len().min(page.room()));
                 let mut next = self.with_gets(&page, keys, deadline).await?.into_iter();

@@ -255,8 +255,11 @@ impl PeerSession {
         let age = self.services.check_age(sent);
         let mut failed = Vec::new();
         for AcceptorItem { operation, address, stage, request } in items {
-            // The replica checks whether it is an acceptor in this stage.
-            match age.clone().and(self.target(ring, &address, true)) {
+            // The replica checks whether it is an acceptor in this stage. It refuses a truncated bucket, and only its
+            // promise tells whether the write is in doubt.
+            let bucket = ring.bucket_of(address.bucket).or_else(|| ring.truncated(address.bucket));
+            let target = bucket.map(|bucket| ring.target(bucket, &address.key)).ok_or(ReplicaError::UnknownBucket);
+            match age.clone().and(target) {
                 Ok(_) if request.as_accept().is_some_and(|(record, _)| Reference::parse(record).is_some()) => {
                     failed.push((operation, ReplicaError::Unreachable));
                 }

@@ -149,7 +149,9 @@ impl ReplicaActor {
                 continue;
             }
             if let Action::Acceptor(..) | Action::Propose(..) = command.action {
-                if let Some(refusal) = command.refusal_by(&self.parts.ring.read(), self.parts.node) {
+                if let Some(refusal) =
+                    command.refusal_by(&self.parts.ring.read(), self.parts.node, self.machine.promises())
+                {
                     self.effects.push(refusal);
                     continue;
                 }

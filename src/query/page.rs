@@ -79,8 +79,9 @@ impl QueryPage {
         if self.is_full() || self.is_last() || ends_early {
             return Ok(None);
         }
+        ring.check_not_deleted(&self.bucket)?;
         let Some(bucket) = ring.bucket_of(self.bucket.id) else {
-            return Err(RequestError::overloaded());
+            return Err(RequestError::UnknownBucket { name: self.bucket.name.clone() });
         };
         // A further round is needed if the range has tombstones, and it may have many.
         let limit = (self.limit - self.items.len()).saturating_mul(1 << (2 * self.rounds).min(10));

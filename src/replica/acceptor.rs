@@ -26,13 +26,22 @@ type Effects<A> = Vec<Effect<A>>;
 
 impl<A: Clone> Command<A> {
     /// The refusal of a command for an acceptor, if the node's layout rules it out, or its bucket is deleted.
-    pub fn refusal_by(&self, ring: &Ring, node: NodeId) -> Option<Effect<A>> {
+    pub fn refusal_by(&self, ring: &Ring, node: NodeId, promises: &Promises) -> Option<Effect<A>> {
         let (Action::Acceptor(stage, _) | Action::Propose(stage, _)) = &self.action else {
             return None;
         };
         // The records may be discarded already, and a key that reads as absent would restart a counter or free a lock.
         if ring.is_deleted(self.key.bucket()) {
-            return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::UnknownBucket))));
+            let (slice, mut error) = (self.key.slice(), ReplicaError::UnknownBucket);
+            // The proposer of a later round may have had this record chosen, and an old snapshot would not know that round.
+            if let Action::Acceptor(_, request) = &self.action
+                && request.as_accept().is_some_and(|(record, _)| Ballot::of(record).round() >= promises.round(slice))
+                && promises.standing(slice) == Standing::Recovered
+                && check_stage(ring, node, slice, *stage).is_ok()
+            {
+                error = ReplicaError::bucket_closed();
+            }
+            return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(error))));
         }
         check_stage(ring, node, self.key.slice(), *stage).err().map(|reply| self.reply(ReplicaReply::Acceptor(reply)))
     }
@@ -377,10 +386,10 @@ mod tests {
             stands_in_for: None,
             action: Action::Acceptor(Stage::of(before.layout().view()), AcceptorRequest::Read),
         };
-        assert!(command.refusal_by(&before, node).is_none());
+        assert!(command.refusal_by(&before, node, &Promises::default()).is_none());
 
         let mut state = before.layout().state().clone();
         state.epoch.metadata.deleted.push(BucketId(7));
-        assert!(command.refusal_by(&before.with_layout(Layout::new(state)), node).is_some());
+        assert!(command.refusal_by(&before.with_layout(Layout::new(state)), node, &Promises::default()).is_some());
     }
 }

@@ -75,6 +75,12 @@ pub enum ReplicaError {
 }
 
 impl ReplicaError {
+    /// The refusal of an Accept by an acceptor that has voted in no later round, and votes in the bucket no more
+    /// (CONSENSUS.md, "Writes"). Nodes of 1.1.0 could not decode a variant of its own.
+    pub fn bucket_closed() -> Self {
+        Self::StoreFailed("the bucket was truncated or deleted".to_owned())
+    }
+
     /// Refuses to send a record that exceeds the size limit of links: every send of the record would break the link.
     pub fn unless_it_moves(record: &[u8]) -> Result<(), Self> {
         let (len, limit) = (record.len() as u64, RECORD_LEN_CEILING as u64);

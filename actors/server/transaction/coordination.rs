@@ -231,8 +231,8 @@ impl Transactions {
                 round.push(reply?.into_got().map_err(RequestError::bad_reply)?);
             }
             // The gets name their buckets, and a truncation between two of them would go unnoticed.
-            if admitted.plan.items.iter().any(|planned| shards.ring.read().is_deleted(planned.bucket.id)) {
-                return Err(RequestError::overloaded());
+            for planned in &admitted.plan.items {
+                shards.ring.read().check_not_deleted(&planned.bucket)?;
             }
             match read.compare(round, began, shards.clock.now())? {
                 Compared::Snapshot(states) => return Ok(Some(states)),

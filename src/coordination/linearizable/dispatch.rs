@@ -217,6 +217,13 @@ impl<C> Proposer<'_, C> {
         if !self.is_pending(&mut request) {
             return;
         }
+        // The bucket was there when the request began.
+        if request.started < self.now
+            && !failpoints::is_planted(PlantedBug::RetryInADeletedBucket)
+            && let Err(error) = self.machine.ring.check_not_deleted(&request.target.bucket)
+        {
+            return self.reply(&mut request, Err(error));
+        }
         if self.now < request.not_before {
             return self.wait(request);
         }

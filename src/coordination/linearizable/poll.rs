@@ -47,6 +47,10 @@ pub(super) struct Poll {
     recovered: Places,
     /// The owners that have lost their data and are being rebuilt. Their replies count neither for nor against a read.
     lost: Places,
+    /// The owners that have replied with [`ReplicaError::bucket_closed`].
+    closed: Places,
+    /// The owners whose link broke before their reply. They may have voted, whatever they reply when asked again.
+    interrupted: Places,
     /// Whether an owner is up but was too busy to reply. That owner may have the newest record.
     pub(super) has_busy_owner: bool,
     /// The highest round that was promised by an acceptor that has refused the request; `None` if none has refused.
@@ -73,6 +77,8 @@ impl Poll {
             agreeing: Places::default(),
             recovered: Places::default(),
             lost: Places::default(),
+            closed: Places::default(),
+            interrupted: Places::default(),
             has_busy_owner: false,
             refused: None,
             newest: Ballot::NONE,
@@ -102,8 +108,9 @@ impl Poll {
     pub(super) fn count(&mut self, place: usize, reply: AcceptorReply) {
         match reply {
             // A broken link does not count as a reply, so the owner can be asked again.
-            AcceptorReply::Failed(ReplicaError::Unreachable) => return,
+            AcceptorReply::Failed(ReplicaError::Unreachable) => return self.interrupted.insert(place),
             AcceptorReply::Failed(ReplicaError::Overloaded | ReplicaError::Late { .. }) => self.has_busy_owner = true,
+            AcceptorReply::Failed(error) if error == ReplicaError::bucket_closed() => self.closed.insert(place),
             AcceptorReply::Failed(_) => {}
             AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
             AcceptorReply::Granted(standing, _) => self.agree(place, standing),
@@ -155,6 +162,12 @@ impl Poll {
         self.is_read() && !dissenters.is_empty()
     }
 
+    /// Whether the record of an Accept was never chosen, and never will be: a quorum has not voted for it in this round or
+    /// a later one, and votes in its bucket no more.
+    pub(super) fn is_ruled_out(&self) -> bool {
+        self.voters.is_quorum(self.closed.without(self.interrupted))
+    }
+
     /// Whether an owner has refused the request, or disagrees with a read.
     pub(super) fn is_contested(&self) -> bool {
         self.refused.is_some() || self.has_dissenter()
@@ -203,13 +216,17 @@ mod tests {
     use crate::node::NodeId;
     use crate::ring::Ring;
 
-    /// The decision of a read that has the votes of a recovered and an unrecovered store, and this third reply.
-    fn decision_with(third: AcceptorReply) -> Option<Decision> {
+    fn poll() -> Poll {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let ring = Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [Bucket::default_bucket(3)]);
         let target = ring.target(ring.bucket("default").unwrap(), &Bytes::from("key"));
         let voters = Voters::of(ring.layout(), target.stored.slice());
-        let mut poll = Poll::new(target, voters, Some(AcceptorRequest::Read), Moment::default());
+        Poll::new(target, voters, Some(AcceptorRequest::Read), Moment::default())
+    }
+
+    /// The decision of a read that has the votes of a recovered and an unrecovered store, and this third reply.
+    fn decision_with(third: AcceptorReply) -> Option<Decision> {
+        let mut poll = poll();
         poll.wanted = Some(Ballot(7));
         poll.count(0, holds(Standing::Recovered, 7, true));
         poll.count(1, holds(Standing::Unrecovered, 7, true));
@@ -225,6 +242,22 @@ mod tests {
             record: Bytes::new(),
             time: WallTime::UNKNOWN,
         }
+    }
+
+    #[test]
+    fn a_record_is_ruled_out_only_by_a_quorum_that_has_never_voted_for_it() {
+        let is_ruled_out = |errors: &[ReplicaError]| {
+            let mut poll = poll();
+            poll.count(1, AcceptorReply::Failed(ReplicaError::bucket_closed()));
+            for error in errors {
+                poll.count(2, AcceptorReply::Failed(error.clone()));
+            }
+            poll.is_ruled_out()
+        };
+        assert!(is_ruled_out(&[ReplicaError::bucket_closed()]));
+        assert!(!is_ruled_out(&[]));
+        assert!(!is_ruled_out(&[ReplicaError::UnknownBucket]));
+        assert!(!is_ruled_out(&[ReplicaError::Unreachable, ReplicaError::bucket_closed()]));
     }
 
     #[test]

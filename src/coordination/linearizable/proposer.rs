@@ -409,7 +409,7 @@ impl<C> Proposer<'_, C> {
     /// writes could evict the dedup entries that the retries need.
     fn batch_failed(&mut self, poll: &Poll, mut batch: Batch<C>) {
         // Some owners may have accepted the record, so the writes may still take effect.
-        if batch.phase == Phase::Accepting {
+        if batch.phase == Phase::Accepting && !poll.is_ruled_out() {
             batch.mark_in_doubt();
         }
         let queued = self.state().queues.remove(&poll.target.stored).unwrap_or_default();

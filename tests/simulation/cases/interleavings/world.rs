@@ -315,7 +315,8 @@ impl World {
             stands_in_for: None,
             action,
         };
-        let mut effects = Vec::from_iter(command.refusal_by(&self.ring(node), id(node)));
+        let mut effects =
+            Vec::from_iter(command.refusal_by(&self.ring(node), id(node), self.nodes[node].replica.promises()));
         if effects.is_empty() {
             let Node { replica, store, .. } = &mut self.nodes[node];
             replica.execute(command, store, &mut self.dice, &mut effects);
