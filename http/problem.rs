@@ -100,7 +100,7 @@ impl From<RequestError> for Problem {
             item: if let RequestError::TransactionFailed { item, .. } = error { Some(item) } else { None },
             title: name_of(&error),
             status: status_of(&error).as_u16(),
-            detail: error.to_string(),
+            detail: format!("{error}{}", error.advice_on_levels()),
             kind: error.kind(),
         }
     }

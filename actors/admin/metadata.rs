@@ -108,6 +108,15 @@ impl MetadataAdmin {
         if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
             // The bucket may have been deleted since. After a failure, the push of an equal bucket may still succeed.
             refreshed = Some(self.refresh("new buckets").await);
+            let ring = self.layouts.ring.current();
+            // An application must be able to start in a minority, where this node serves the bucket that it knows.
+            if let Some(Err(_)) = refreshed
+                && !ring.has_applied(command.request)
+                && let Ok(known) = ring.bucket(&bucket.name)
+                && known.is_policy_of(&bucket)
+            {
+                return Ok(BucketDescription { bucket: Bucket::clone(known) });
+            }
         }
         if bucket.is_linearizable() && self.layouts.ring.read().bucket(&bucket.name).is_err() {
             self.wait_for_rebuilds(began.after(wait / 2)).await?;

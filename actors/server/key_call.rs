@@ -117,8 +117,22 @@ impl<'a> KeyCall<'a> {
 
     /// Reads the key, or a part of it. The reply covers `context`, which may be empty.
     pub async fn get(&mut self, context: Bytes, part: Option<Part>) -> Result<Got, RequestError> {
-        let get =
-            Get { bucket: self.bucket.clone(), key: self.key.clone(), context, options: self.options.for_read(), part };
+        self.get_with(context, part, self.options.for_read()).await
+    }
+
+    /// The read before an unconditional write. It has the write's w, with which the coordinator reads if too few owners
+    /// are up for the bucket's r.
+    async fn get_before_write(&mut self, part: Part) -> Result<Got, RequestError> {
+        self.get_with(Bytes::new(), Some(part), self.options).await
+    }
+
+    async fn get_with(
+        &mut self,
+        context: Bytes,
+        part: Option<Part>,
+        options: QuorumOptions,
+    ) -> Result<Got, RequestError> {
+        let get = Get { bucket: self.bucket.clone(), key: self.key.clone(), context, options, part };
         self.send(KeyRequest::Get(get), false).await?.into_got().map_err(RequestError::bad_reply)
     }
 
@@ -154,7 +168,7 @@ impl<'a> KeyCall<'a> {
             return self.put(Operation::Store(Store { value, attributes, ..Store::default() }), expiry).await;
         }
         self.options.notfound_ok = true;
-        let mut context = self.get(Bytes::new(), Some(Part::Head)).await?.context;
+        let mut context = self.get_before_write(Part::Head).await?.context;
         if failpoints::is_planted(PlantedBug::ReplaceWithoutContext) {
             context.clear();
         }
@@ -203,7 +217,7 @@ impl<'a> KeyCall<'a> {
         part: Part,
         id: impl FnOnce(RequestId, &Delete) -> RequestId,
     ) -> Result<Deleted, KeyError> {
-        let Got { values, context, .. } = self.get(Bytes::new(), Some(part)).await?;
+        let Got { values, context, .. } = self.get_before_write(part).await?;
         let found = u32::try_from(values.len()).unwrap_or(u32::MAX);
         // A delete with an idempotency key is recorded even if it finds nothing, or its retry could take a later add.
         if found == 0 && self.idempotency_key.is_none() {

@@ -82,6 +82,15 @@ impl Delete {
         let context = match self.options.context() {
             Some(given) => given,
             None if self.expected.if_version.is_some() || self.expected.if_value.is_some() => Context::default(),
+            // The client's own read can do with the delete's w.
+            None if self.options.sets_only_w() && !self.if_unchanged => {
+                let written = self.options.delete(bucket.delete(&key)).send().await.map_err(Failure::Write)?;
+                return if written.found == 0 {
+                    Err(Failure::not_found(self.bucket.clone(), &key, None))
+                } else {
+                    Ok(written)
+                };
+            }
             None => self.read(&bucket, &key).await?,
         };
         let mut request = self.options.delete(bucket.delete(key).context(context));

@@ -209,7 +209,7 @@ impl Error {
 
 fn refused(refusal: &RequestError, attempts: &[Attempt]) -> String {
     match attempts {
-        [] | [_] => refusal.to_string(),
-        _ => format!("refused after {}", Listed(attempts)),
+        [] | [_] => format!("{refusal}{}", refusal.advice_on_levels()),
+        _ => format!("refused after {}{}", Listed(attempts), refusal.advice_on_levels()),
     }
 }

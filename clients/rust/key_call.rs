@@ -51,13 +51,17 @@ impl KeyCall {
     }
 
     pub(crate) async fn get(&self, context: Bytes, part: Option<Part>) -> Result<Got, Error> {
-        let get = Get {
-            bucket: self.bucket.to_string(),
-            key: self.key.clone(),
-            context,
-            options: self.options.for_read(),
-            part,
-        };
+        self.get_with(context, part, self.options.for_read()).await
+    }
+
+    /// The read before an unconditional write. It has the write's w, with which the node reads if too few owners are up
+    /// for the bucket's r.
+    pub(crate) async fn get_before_write(&self, part: Part) -> Result<Got, Error> {
+        self.get_with(Bytes::new(), Some(part), self.options).await
+    }
+
+    async fn get_with(&self, context: Bytes, part: Option<Part>, options: QuorumOptions) -> Result<Got, Error> {
+        let get = Get { bucket: self.bucket.to_string(), key: self.key.clone(), context, options, part };
         let owners = self.exchange.owners(&self.bucket, &self.key);
         Ok(self.exchange.ask_with_route(&get, owners, false, self.time).await?.0)
     }
@@ -121,7 +125,11 @@ impl KeyCall {
         condition: Option<Condition>,
         id: impl FnOnce(RequestId, &Delete) -> RequestId,
     ) -> Result<Written, Error> {
-        let Got { values, context, explain, version, .. } = self.get(Bytes::new(), Some(part)).await?;
+        let Got { values, context, explain, version, .. } = if condition.is_some() {
+            self.get(Bytes::new(), Some(part)).await?
+        } else {
+            self.get_before_write(part).await?
+        };
         let found = values.len();
         // A delete with the caller's id is recorded even if it finds nothing, or the caller's retry could take a later add.
         if found == 0 && self.given.is_none() {

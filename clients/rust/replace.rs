@@ -54,7 +54,7 @@ impl Replace {
     /// Sends the overwrite, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
-        let Got { context, .. } = call.get(Bytes::new(), Some(Part::Head)).await?;
+        let Got { context, .. } = call.get_before_write(Part::Head).await?;
         let store = Store { value: self.value, attributes: boxed(self.attributes), context, condition: None };
         let (written, _) = call.put(Operation::Store(store), self.expiry).await?;
         Ok(written)

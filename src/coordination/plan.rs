@@ -132,11 +132,16 @@ impl<C> Coordinator<C> {
         wall: WallTime,
     ) -> Result<Plan, RequestError> {
         let key_request = &request.key_request;
-        let quorum = target.quorum(&options(key_request))?;
+        let mut quorum = target.quorum(&options(key_request))?;
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
         target.joint_quorum = self.ring.joint_quorum(&target, &options(key_request));
+        if let KeyRequest::Get(get) = key_request
+            && get.options.w != QuorumKind::default()
+        {
+            self.lower_to_the_write(get, node, &mut target, &mut quorum);
+        }
         let time = Option::as_ref(&self.clocks).and_then(|clocks| clocks.verified_time(now, wall));
         let time = time.unwrap_or(WallTime::UNKNOWN);
         let mut work = self.work(request, &target, (wall, time))?;
@@ -176,6 +181,29 @@ impl<C> Coordinator<C> {
         }
         let work = Work::Forward;
         Ok(Plan { target, quorum, needs_silent: false, time, work })
+    }
+
+    /// A get with a w precedes a write at that level. If the bucket's r can't be met, and the client has given no r, the
+    /// get needs only as many replicas as the write. While r can be met, the write must find what a get would find.
+    #[cold]
+    fn lower_to_the_write(&self, get: &Get, node: NodeId, target: &mut Target, quorum: &mut Quorum) {
+        let read = Work::Read(Context::default());
+        let is_met = |target: &Target, quorum: &Quorum| {
+            !matches!(self.check_quorum(target, &read, quorum), Ok(true) | Err(RequestError::OwnersDown { .. }))
+        };
+        if get.options.r != QuorumKind::default() || get.part == Some(Part::Settled) || is_met(target, quorum) {
+            return;
+        }
+        let options = QuorumOptions { r: get.options.w, ..get.options };
+        let Ok(lowered) = target.quorum(&options) else {
+            return;
+        };
+        let mut with_lowered = target.clone();
+        with_lowered.zones = self.zones(target, &lowered, node);
+        with_lowered.joint_quorum = self.ring.joint_quorum(target, &options);
+        if is_met(&with_lowered, &lowered) {
+            (*target, *quorum) = (with_lowered, lowered);
+        }
     }
 
     /// Groups the owners by zone, with the zone of `node` as the local zone, as far as the quorum needs zones.

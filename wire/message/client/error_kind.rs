@@ -110,6 +110,17 @@ impl RequestError {
         }
     }
 
+    /// What to append to the text of this error for a caller who can choose consistency levels; mostly nothing.
+    #[doc(hidden)]
+    pub fn advice_on_levels(&self) -> &'static str {
+        match self {
+            Self::OwnersDown { required: 2.., up: 1.., .. } => {
+                "; w=1 or r=1 needs only one owner, unless the bucket is linearizable"
+            }
+            _ => "",
+        }
+    }
+
     /// Whether a linearizable bucket has decided against the write, so that no attempt of it was or will be applied.
     pub fn settles_all_attempts(&self) -> bool {
         matches!(
