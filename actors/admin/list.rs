@@ -200,21 +200,10 @@ async fn ask(
 impl ListAdmin {
     pub(super) fn scan_routes(&self, router: &mut Router) {
         let own = self.clone();
-        router.route_within(move |scan: Scan, wait| {
-            let own = own.clone();
-            async move {
-                let scanned = own.scan_page(scan, wait).await;
-                let scanned = scanned.map(|page| Scanned { next: own.secret.seal_cursor(&page.next), ..page });
-                own.outcomes.lock().count(&scanned);
-                scanned
-            }
-        });
-        let own = self.clone();
         router.route(move |scan: ReplicaScan| own.clone().scan_here(scan));
     }
 
-    async fn scan_page(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
-        scan.cursor = self.secret.open_cursor(&scan.cursor)?;
+    pub(super) async fn scan_page(&self, scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, self.node, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let ask = |node| {

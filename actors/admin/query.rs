@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failure::LATE_AFTER;
-use cartwheel::message::client::{Get, Got, Queried, Query, QuorumOptions, RequestError};
+use cartwheel::message::client::{Get, Got, Queried, Query, QuorumOptions, RequestError, Scan, Scanned};
 use cartwheel::message::query::{ReplicaQueried, ReplicaQuery};
 use cartwheel::node::NodeId;
-use cartwheel::query::{Found, QueryPage, QueryRound};
+use cartwheel::query::{Found, PrefixScan, QueryPage, QueryRound};
 use cartwheel::replica::OwnerQuery;
 use cartwheel::time::{Moment, WallTime};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -35,10 +35,36 @@ impl Queries {
                 queried
             }
         });
+        let queries = Arc::clone(&shared);
+        router.route_within(move |scan: Scan, wait| {
+            let queries = Arc::clone(&queries);
+            async move {
+                let scanned = queries.scan(scan, wait).await;
+                queries.lists.outcomes.lock().count(&scanned);
+                scanned
+            }
+        });
         router.route(move |query: ReplicaQuery| {
             let queries = Arc::clone(&shared);
             async move { queries.read_here(query).await }
         });
+    }
+
+    /// A page of a scan, by a query if the bucket has no ordered keys.
+    async fn scan(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
+        let ListAdmin { buckets, secret, .. } = &self.lists;
+        scan.cursor = secret.open_cursor(&scan.cursor)?;
+        let bucket = Arc::clone(buckets.ring_of(&scan.bucket).await?.bucket(&scan.bucket)?);
+        let page = if PrefixScan::serves(&bucket, &scan) {
+            let scan = PrefixScan::begin(bucket.id, scan)?;
+            match scan.query() {
+                Some(query) => scan.finish(self.page(query, wait).await?),
+                None => Scanned::default(),
+            }
+        } else {
+            self.lists.scan_page(scan, wait).await?
+        };
+        Ok(Scanned { next: secret.seal_cursor(&page.next), ..page })
     }
 
     async fn page(&self, query: Query, wait: Duration) -> Result<Queried, RequestError> {

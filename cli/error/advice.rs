@@ -150,8 +150,8 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
         RequestError::IncrementInDoubt => "Repeat the increment only if counting it twice is better than missing it.",
         RequestError::StaleCursor { .. } => "Remove the cursor file, and run the command again.",
         RequestError::NotOrdered { .. } => {
-            "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --ordered`, and move the \
-             keys with `export` and `import`."
+            "In a partitioned bucket, begin the prefix with a whole partition key and '/'. Any other prefix needs a new \
+             bucket: run `cartwheel bucket create NAME --ordered`, and move the keys with `export` and `import`."
         }
         RequestError::NotPartitioned { .. } => {
             "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --partitioned`, and move the \

@@ -60,8 +60,8 @@ impl Scope {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&watch.bucket)?);
         let feed = ring.feed_of(bucket.id).ok_or_else(|| RequestError::NoFeed { name: bucket.name.clone() })?;
-        if watch.keys.is_key || !watch.keys.prefix.is_empty() {
-            // Called only to check the length of the key or prefix.
+        if watch.keys.is_key || watch.keys.prefix.len() > bucket.key_len_max as usize {
+            // Called only for its errors. A prefix need not have a whole partition key.
             ring.locate(&bucket.name, &watch.keys.prefix)?;
         }
         if let Some((index, count)) = watch.keys.share

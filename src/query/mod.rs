@@ -7,7 +7,9 @@
 
 mod item;
 mod page;
+mod prefix_scan;
 mod round;
 
 pub use page::QueryPage;
+pub use prefix_scan::PrefixScan;
 pub use round::{Found, QueryRound};
