@@ -149,6 +149,8 @@ pub enum TlsError {
         "tls.certificate must be valid now, signed by tls.ca, not revoked, and allow serverAuth and clientAuth: {0}"
     )]
     Untrusted(rustls::Error),
+    #[error("tls.certificate lacks {host}, the host of the node's address for clients, who would refuse the node")]
+    LacksHost { host: String },
     #[error("tls.key does not fit tls.certificate: {0}")]
     Key(rustls::Error),
     /// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.

@@ -94,6 +94,12 @@ impl Tls {
     pub fn reload(&self, pem: &TlsPem) -> Result<(), TlsError> {
         let configs = Configs::new(pem)?;
         configs.check_node(self.configs.read().node)?;
+        if let Some(host) = self.host.get()
+            && self.configs.read().is_valid_for(host)
+            && !configs.is_valid_for(host)
+        {
+            return Err(TlsError::LacksHost { host: host.to_str().into_owned() });
+        }
         self.configs.replace(configs);
         Ok(())
     }
