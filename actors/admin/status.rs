@@ -88,6 +88,8 @@ pub struct StatusAdmin {
     pub tls: Option<Arc<Tls>>,
     /// The settings that must be equal on all nodes.
     pub shared_settings: Vec<(String, String)>,
+    /// Whether the node has founded its cluster alone, and has no `node.seed`.
+    pub lacks_seed: bool,
 }
 
 impl StatusAdmin {
@@ -128,6 +130,7 @@ impl StatusAdmin {
             is_serving: (self.is_serving)(),
             over_quota: self.over_quota(),
             has_bad_configuration: self.host.has_bad_configuration(),
+            lacks_seed: self.lacks_seed,
             awaits_seed: self.rebuild.awaits_seed(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),

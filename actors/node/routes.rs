@@ -187,6 +187,8 @@ impl Routes<'_> {
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             shared_settings: shared_settings(&self.options.config),
+            lacks_seed: self.options.config.node.seed.is_empty()
+                && matches!(&self.options.config.cluster.members[..], [founder] if founder.id == self.identity.node),
             rebuild: Arc::clone(&self.background.rebuild),
             scrubbed: self.background.published.scrubbed.clone(),
             slice_clock_origins: self.background.published.slice_clock_origins.clone(),

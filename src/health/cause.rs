@@ -81,6 +81,8 @@ pub enum Cause {
     ExtensionMissing { node: NodeId, extension: String },
     /// A node can't resolve abandoned transactions, whose keys stay blocked.
     StuckTransactions { node: NodeId, transactions: u64 },
+    /// A notice: the single founder of a cluster that has grown could not tell an old snapshot of its own directory.
+    FounderLacksSeed { node: NodeId },
     /// A notice: a bucket refuses puts.
     OverQuota { bucket: String },
     /// A notice: a node with TLS still admits clients without a login.
@@ -108,20 +110,14 @@ impl Cause {
             Self::NoMajority { up, required } => {
                 format!("layout, buckets and users can't change: {required} members are a majority, and {up} are up")
             }
-            Self::Restoring { backup } => {
-                format!("the restore of the backup {backup} is unfinished")
-            }
+            Self::Restoring { backup } => format!("the restore of the backup {backup} is unfinished"),
             Self::AwaitsSeed { node } => {
                 format!("{node} is the only member, and refuses linearizable buckets until it hears from a seed")
             }
             Self::Down { node } => format!("{node} is down"),
-            Self::Unreachable { node, from } => {
-                format!("{node} runs, but {} can't connect to it", listed(from))
-            }
+            Self::Unreachable { node, from } => format!("{node} runs, but {} can't connect to it", listed(from)),
             Self::Sick { node, sickness } => format!("{node} is sick: {}", symptom(*sickness)),
-            Self::RemovedOwner { node } => {
-                format!("{node} was removed, and its partitions lack a replica")
-            }
+            Self::RemovedOwner { node } => format!("{node} was removed, and its partitions lack a replica"),
             Self::ChangeWaits { node, epoch, is_removed } => {
                 let state = if *is_removed { "was removed" } else { "is down" };
                 format!("the change to epoch {epoch} waits for {node}, which {state}")
@@ -155,6 +151,7 @@ impl Cause {
             Self::StuckTransactions { node, transactions } => {
                 format!("{node} can't resolve {transactions} abandoned transaction(s), whose keys are blocked")
             }
+            Self::FounderLacksSeed { node } => format!("{node} has founded the cluster alone, and has no node.seed"),
             Self::OverQuota { bucket } => format!("the bucket {bucket} is over its quota, and refuses puts"),
             Self::AcceptsPlaintext { node } => format!("{node} still accepts plaintext clients, as admins"),
             Self::FewPartitions { partitions, members } => {
@@ -219,6 +216,9 @@ impl Cause {
             Self::ExtensionMissing { .. } => {
                 "If the extension consumes a feed, run it on this node too: no other node takes this node's shares."
             }
+            Self::FounderLacksSeed { .. } => {
+                "Set its node.seed to another node, and restart it: started from an old snapshot, it would serve old data."
+            }
             Self::OverQuota { .. } => "Delete keys, or run `cartwheel bucket update NAME --quota SIZE`.",
             Self::StuckTransactions { .. } => {
                 "Start the nodes that are down: a transaction needs a majority of the owners of its record and its keys."
@@ -231,7 +231,7 @@ impl Cause {
                 "Each was unknown, or over a limit or unsupported as sent. Check the application: some libraries hide errors."
             }
             Self::NonAtomicCommands { .. } => {
-                "Each had over 100 keys or 8 MiB, and was not atomic. Split them, or set the bucket's --redis-atomicity."
+                "Only up to 100 keys and 8 MiB are atomic, from cluster version 2 on. Split them, or set --redis-atomicity."
             }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::LaggingIndexes(_) => "Fix the error if there is one, or wait: the indexes may lack some items.",

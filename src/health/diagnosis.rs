@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::Cause;
 use super::observations::{Observations, confirmed_sickness, unreachable_from};
+use crate::failure::Sickness;
 use crate::membership::MemberState;
-use crate::message::client::{
-    ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, Sickness, StatusDescription,
-};
+use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, StatusDescription};
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
@@ -46,6 +45,10 @@ pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     notices.extend(over_quota.into_iter().map(|bucket| Cause::OverQuota { bucket }));
     let open = seen.statuses.iter().filter(|status| status.tls.is_some_and(|tls| tls.accepts_plaintext));
     notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
+    if seen.ring.members.len() > 1 {
+        let founders = seen.statuses.iter().filter(|status| status.lacks_seed);
+        notices.extend(founders.map(|status| Cause::FounderLacksSeed { node: status.node }));
+    }
     notices.extend(missing_extensions(seen));
     notices.extend(of_redis_ports(seen));
     for lagging in seen.statuses.iter().flat_map(|status| &status.lagging_indexes) {

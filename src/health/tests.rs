@@ -148,6 +148,7 @@ fn status(node: u64) -> StatusDescription {
         extensions: Vec::new(),
         is_serving: true,
         has_bad_configuration: false,
+        lacks_seed: false,
         is_disk_hung: false,
         awaits_seed: false,
         over_quota: Vec::new(),

@@ -127,6 +127,7 @@ pub fn status() -> StatusDescription {
         ],
         is_serving: true,
         has_bad_configuration: false,
+        lacks_seed: false,
         is_disk_hung: false,
         shared_settings: vec![("gossip.round_ms".to_owned(), "1000".to_owned())],
         awaits_seed: false,

@@ -64,6 +64,9 @@ pub struct StatusDescription {
     /// Whether the node refuses requests for linearizable buckets: it is the only member of its layout, and has heard
     /// from none of its seeds.
     pub awaits_seed: bool,
+    /// Whether the node has founded its cluster alone, and has no `node.seed`.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub lacks_seed: bool,
     /// The buckets for which the node refuses puts with `QuotaExceeded`.
     pub over_quota: Vec<String>,
     /// `None` without TLS.
