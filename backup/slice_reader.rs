@@ -182,7 +182,7 @@ impl Reading {
             self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), Digest([0; 16])));
         }
         if !Record::is_tombstone_unchecked(&record).map_err(of_owner)? {
-            self.records.push((key.as_bytes().clone(), record));
+            self.records.push((key.as_bytes().clone(), Record::without_replies(record).map_err(of_owner)?));
             self.leaves.insert(leaf);
             self.len += len;
         }

@@ -471,6 +471,11 @@ pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
     Some(Register::of(&Record::decode_unchecked(record).ok()?)?.version)
 }
 
+/// See [`DedupEntries::without_replies`].
+pub(crate) fn without_replies(state: &[u8]) -> Option<Vec<u8>> {
+    DedupEntries::without_replies(state)
+}
+
 /// Applies the operations of a batch, which take the ballots after `before`. Returns one outcome for each.
 pub(crate) fn apply(
     register: &mut Register,

@@ -89,6 +89,13 @@ impl DedupEntries {
             .concat()
     }
 
+    /// The state of a register without the replies that it keeps for retries; `None` if it keeps none.
+    pub(super) fn without_replies(mut state: &[u8]) -> Option<Vec<u8>> {
+        let version = state.try_get_u64().ok()?;
+        let entries = Self::parse(state).filter(|entries| !entries.replies.is_empty())?;
+        Some(Self { replies: Vec::new(), ..entries }.encode_after(version))
+    }
+
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }

@@ -31,6 +31,7 @@ mod transaction_record;
 mod voters;
 
 pub use ballot::{Ballot, Round, Stage};
+pub(crate) use batch::without_replies;
 pub use batch::{Proposal, Proposed};
 pub(crate) use batch::{Register, apply, version_of};
 pub use catch_up::CatchUp;

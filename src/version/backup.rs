@@ -10,6 +10,23 @@ impl Record {
         Ok(Self::decode_unchecked(bytes)?.is_tombstone())
     }
 
+    /// An encoded and verified record without the replies that a register keeps for retries, which may hold a removed
+    /// value. Its digest stays the same. A retry that needs such a reply gets an unknown outcome.
+    pub fn without_replies(bytes: Bytes) -> Result<Bytes, RecordError> {
+        if Self::register_stamp(&bytes).is_none() {
+            return Ok(bytes);
+        }
+        let mut record = Self::decode_unchecked(&bytes)?;
+        let mut is_changed = false;
+        for state in record.versions.iter_mut().filter_map(|version| version.extras.register.as_mut()) {
+            if let Some(shorter) = crate::register::without_replies(state) {
+                **state = shorter.into();
+                is_changed = true;
+            }
+        }
+        Ok(if is_changed { record.encode() } else { bytes })
+    }
+
     /// One record for each live value or intent, whose merge has all these values. The history of replaced values is dropped,
     /// which is safe only in a cluster that has never had the replaced values.
     pub fn split(&self) -> impl Iterator<Item = Self> {
