@@ -5,6 +5,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use cartwheel::message::client::Sibling;
+use cartwheel::time::WallTime;
+use cartwheel::version::Record;
 use cartwheel::version::{Attributes, Version};
 use cartwheel_client::{Add, Increment};
 use cartwheel_client::{Bucket, Client, Put, Value};
@@ -75,10 +78,25 @@ impl ItemValue {
     }
 }
 
+impl From<Sibling> for ItemValue {
+    fn from(Sibling { value, attributes, expires_ms }: Sibling) -> Self {
+        Self {
+            bytes: value,
+            attributes: attributes.map(|own| *own).unwrap_or_default(),
+            expires_ms: Some(expires_ms.unwrap_or(0)),
+        }
+    }
+}
+
 impl From<Value> for ItemValue {
     fn from(Value { bytes, attributes, expires, .. }: Value) -> Self {
         Self { bytes, attributes, expires_ms: Some(expires.map_or(0, ms_of)) }
     }
+}
+
+/// The number of a record's values that have expired at `now`.
+pub fn expired_values(record: &Record, now: WallTime) -> u64 {
+    record.live().filter(|version| (1..=now.0).contains(&version.extras.expires_ms)).count() as u64
 }
 
 /// The milliseconds since 1970.

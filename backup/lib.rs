@@ -22,6 +22,7 @@ mod prune;
 mod repository;
 mod restore;
 mod restore_bucket;
+mod restore_table;
 mod slice_index;
 mod slice_reader;
 mod slice_writer;

@@ -18,6 +18,10 @@ pub struct Totals {
     pub records: u64,
     /// The records that a restore did not write, since an interrupted restore had written them.
     pub skipped_records: u64,
+    /// The values of a restore whose time to live has ended since the backup.
+    pub expired_values: u64,
+    /// The writes that the restore of a bucket has left out, since the backup has no commit of their transactions.
+    pub discarded_intents: u64,
     /// The bytes of the segments that a backup shares with earlier backups.
     pub reused_bytes: u64,
 }
@@ -27,6 +31,8 @@ impl AddAssign for Totals {
         self.bytes += other.bytes;
         self.records += other.records;
         self.skipped_records += other.skipped_records;
+        self.expired_values += other.expired_values;
+        self.discarded_intents += other.discarded_intents;
         self.reused_bytes += other.reused_bytes;
     }
 }

@@ -13,13 +13,16 @@ use cartwheel::message::client::{MetadataExport, RestoreBegin, RestoreEnd};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
+use crate::item_value::now_ms;
 use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
 use crate::nodes::Target;
+use crate::restore_table::note_time_to_live;
 use crate::slice_writer::SliceWriter;
 use crate::verify::{Gap, intact_part};
 use crate::{BackupError, Repository};
+use cartwheel::time::WallTime;
 
 /// Segments that are written at a time. Three full segments fit into the byte budget of a client session.
 const SEGMENTS_AT_ONCE: usize = 3;
@@ -70,12 +73,16 @@ pub async fn restore(
     if let Some(client) = nodes.up.values().next() {
         nodes.ring.keyspaces = client.ring().await?.keyspaces;
     }
-    let written = write_segments(&nodes, repository, &manifest, options.rate).await;
+    let now = WallTime(now_ms(target.client));
+    let written = write_segments(&nodes, repository, &manifest, options.rate, now).await;
     if target.client.cluster().await?.view.epoch != nodes.ring.epoch {
         return Err(BackupError::LayoutChanged);
     }
     let totals = written?;
     target.client.ask(&RestoreEnd { backup: manifest.id }).await?;
+    for bucket in &manifest.buckets {
+        note_time_to_live(repository, &bucket.name, bucket);
+    }
     let describe = |ExportedUser { name, password, grants, access_keys }| UserDescription {
         name,
         has_password: password.is_some(),
@@ -162,9 +169,10 @@ async fn write_segments(
     repository: &Repository,
     manifest: &Manifest,
     rate: Option<NonZeroU64>,
+    now: WallTime,
 ) -> Result<Totals, BackupError> {
     let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), rate);
-    let writer = SliceWriter { nodes, repository, manifest, meter, expected: RefCell::default() };
+    let writer = SliceWriter { nodes, repository, manifest, meter, now, expected: RefCell::default() };
     let writes = manifest.segments().map(|(index, segment)| writer.write(index.slice(), segment));
     let (mut writes, mut totals) = (stream::iter(writes).buffer_unordered(SEGMENTS_AT_ONCE), Totals::default());
     while let Some(own) = writes.try_next().await? {

@@ -4,10 +4,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::auth::check_not_of_nodes;
 use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::crdt::counter;
+use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::merkle::leaf_of;
-use cartwheel::message::client::{ErrorKind, RequestError};
+use cartwheel::message::Message;
+use cartwheel::message::client::{ErrorKind, Put, RequestError};
+use cartwheel::message::transaction::{KeyAddress, TransactionRecord};
+use cartwheel::register::UnresolvedWrite;
+use cartwheel::store::SliceId;
 use cartwheel::table::KeySchema;
 use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
@@ -16,12 +22,13 @@ use cartwheel_client::{BucketUpdate, Client, Error};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::error::BackupError;
-use crate::item_value::{ItemValue, increments, now_ms, time_of};
+use crate::item_value::{ItemValue, expired_values, increments, now_ms, time_of};
 use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Target;
 use crate::repository::Repository;
 use crate::restore::{RestoreOptions, Restored};
+use crate::restore_table::{self, Indexes};
 use crate::slice_index::{Segment, SliceIndex};
 use crate::verify::intact_part;
 
@@ -43,6 +50,7 @@ pub async fn restore_bucket(
     options: &RestoreOptions,
 ) -> Result<Restored, BackupError> {
     let original = bucket_in(manifest, name)?;
+    check_not_of_nodes(Put::KIND, Some(name)).map_err(|refusal| Error::Refused { refusal, attempts: Vec::new() })?;
     let client = (target.builder)().timeout(WRITE_TIMEOUT).retries(RETRIES).build().await?;
     // Another bucket may be that Redis database by now, and its clients must not see a half-restored bucket.
     let mut policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
@@ -60,18 +68,25 @@ pub async fn restore_bucket(
         buckets: vec![original.clone()],
         ..manifest.without(|index, _| index.keyspace != original.keyspace())
     };
+    let source = Source { repository, whole: manifest, bucket: original };
     let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
-    let is_new = !check_target(target.client, &policy).await?;
+    let existing = check_target(target.client, &policy).await?;
+    let is_new = existing.is_none();
+    let indexes = policy.table.as_ref().map_or(&[][..], |schema| &schema.indexes);
     if is_new {
-        target.client.create_bucket(Bucket { quota_bytes: 0, rate_limit: 0, ..policy.clone() }).await?;
+        let unlimited = Bucket { quota_bytes: 0, rate_limit: 0, ..policy.clone() };
+        target.client.create_bucket(restore_table::while_loading(unlimited)).await?;
     } else if policy.is_linearizable() {
         target.client.raise_versions(new_name).await?;
+        restore_table::prepare(&client, new_name, Indexes::Without(indexes)).await?;
     }
-    let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await;
-    if is_new
-        && (policy.quota_bytes, policy.rate_limit) != (0, 0)
-        && matches!(totals, Ok(_) | Err(BackupError::KeysFailed { .. }))
-    {
+    restore_table::note_time_to_live(repository, new_name, existing.as_ref().unwrap_or(&policy));
+    let totals = write_keys(&client, &source, &manifest, &policy, options).await;
+    let has_ended = matches!(totals, Ok(_) | Err(BackupError::KeysFailed { .. }));
+    if has_ended && policy.table.is_some() {
+        restore_table::prepare(&client, new_name, Indexes::With(indexes)).await?;
+    }
+    if is_new && has_ended && (policy.quota_bytes, policy.rate_limit) != (0, 0) {
         let limits = BucketUpdate {
             quota_bytes: Some(policy.quota_bytes),
             rate_limit: Some(policy.rate_limit),
@@ -89,15 +104,16 @@ pub async fn restore_bucket(
 
 async fn write_keys(
     client: &Client,
-    repository: &Repository,
+    source: &Source<'_>,
     manifest: &Manifest,
-    (original, policy): (&Bucket, &Bucket),
+    policy: &Bucket,
     options: &RestoreOptions,
 ) -> Result<Totals, BackupError> {
+    let repository = source.repository;
     let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), options.rate);
     let (mut totals, mut failed, bucket) = (Totals::default(), 0, policy.name.clone());
     for segment in manifest.segments() {
-        let keys = read(repository, manifest, original, segment, WallTime(now_ms(client))).await?;
+        let keys = source.read(segment, WallTime(now_ms(client)), &mut totals).await?;
         let writes = stream::iter(keys).map(async |(key, values)| {
             let bytes = key.len() + values.iter().map(|value| value.bytes.len()).sum::<usize>();
             meter.pace(bytes).await;
@@ -131,8 +147,12 @@ pub async fn values_of(
     now: WallTime,
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
     let bucket = bucket_in(manifest, name)?;
-    let segments = stream::iter(manifest.segments().filter(|(index, _)| index.keyspace == bucket.keyspace()));
-    segments.then(|segment| read(repository, manifest, bucket, segment, now)).try_concat().await
+    let source = Source { repository, whole: manifest, bucket };
+    let mut keys = Vec::new();
+    for segment in manifest.segments().filter(|(index, _)| index.keyspace == bucket.keyspace()) {
+        keys.extend(source.read(segment, now, &mut Totals::default()).await?);
+    }
+    Ok(keys)
 }
 
 fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, BackupError> {
@@ -143,11 +163,11 @@ fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, Backu
     })
 }
 
-/// Refuses a bucket that has keys, since old values would become siblings of newer ones. Returns whether it exists.
-async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupError> {
+/// Refuses a bucket that has keys, since old values would become siblings of newer ones. Returns it if it exists.
+async fn check_target(client: &Client, policy: &Bucket) -> Result<Option<Bucket>, BackupError> {
     let bucket = policy.name.clone();
     match client.buckets().await?.into_iter().find(|own| own.name == bucket) {
-        None => Ok(false),
+        None => Ok(None),
         Some(own)
             if (own.value_type, own.conflict) != (policy.value_type, policy.conflict)
                 || primary_key(&own) != primary_key(policy) =>
@@ -157,7 +177,7 @@ async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupEr
         Some(_) if client.bucket(&bucket).keys().boxed_local().try_next().await?.is_some() => {
             Err(BackupError::BucketNotEmpty { bucket })
         }
-        Some(_) => Ok(true),
+        Some(own) => Ok(Some(own)),
     }
 }
 
@@ -165,26 +185,85 @@ fn primary_key(bucket: &Bucket) -> Option<&KeySchema> {
     bucket.table.as_ref().map(|schema| &schema.key)
 }
 
-async fn read(
-    repository: &Repository,
-    manifest: &Manifest,
-    bucket: &Bucket,
-    (index, segment): (&SliceIndex, &Segment),
-    now: WallTime,
-) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
-    let now = bucket.time_of_expiry(now);
-    let (packed, bits) = (repository.read_segment(segment).await?, manifest.partition_bits);
-    let mut keys = Vec::new();
-    for (key, record) in
-        Page::unpack(&packed, index.slice(), bits).map_err(|cause| repository.damaged(&segment.file, cause))?
-    {
-        if key.bucket() == bucket.id && segment.current.contains(leaf_of(key.hash(), bits)) {
-            let record = Record::decode(&record).map_err(|cause| repository.damaged(&segment.file, cause))?;
-            keys.push((key.key(), values(&record, bucket.value_type, now)));
+/// One bucket of a backup.
+struct Source<'a> {
+    repository: &'a Repository,
+    /// With all keyspaces, since a transaction record may be in another one.
+    whole: &'a Manifest,
+    bucket: &'a Bucket,
+}
+
+impl Source<'_> {
+    /// The keys of a segment that have values. Adds what it leaves out to `totals`.
+    async fn read(
+        &self,
+        segment: (&SliceIndex, &Segment),
+        now: WallTime,
+        totals: &mut Totals,
+    ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
+        let now = self.bucket.time_of_expiry(now);
+        let mut keys = Vec::new();
+        for (key, record) in self.records(segment, self.bucket.id).await? {
+            if let Some(write) = UnresolvedWrite::of(&record) {
+                let address = KeyAddress { bucket: self.bucket.id, key: key.clone() };
+                let decided = self.transaction_record(write.transaction_record()).await?;
+                if decided.is_some_and(|decided| write.is_committed_by(&decided, &address)) {
+                    match write.into_value().map(ItemValue::from) {
+                        Some(value) if value.has_expired(now.0) => totals.expired_values += 1,
+                        value => keys.push((key, Vec::from_iter(value))),
+                    }
+                    continue;
+                }
+                totals.discarded_intents += 1;
+            }
+            totals.expired_values += expired_values(&record, now);
+            keys.push((key, values(&record, self.bucket.value_type, now)));
         }
+        keys.retain(|(_, values)| !values.is_empty());
+        Ok(keys)
     }
-    keys.retain(|(_, values)| !values.is_empty());
-    Ok(keys)
+
+    /// The current records of one bucket in a segment.
+    async fn records(
+        &self,
+        (index, segment): (&SliceIndex, &Segment),
+        bucket: BucketId,
+    ) -> Result<Vec<(Bytes, Record)>, BackupError> {
+        let Self { repository, whole, .. } = self;
+        let (packed, bits) = (repository.read_segment(segment).await?, whole.partition_bits);
+        let mut records = Vec::new();
+        for (key, record) in
+            Page::unpack(&packed, index.slice(), bits).map_err(|cause| repository.damaged(&segment.file, cause))?
+        {
+            if key.bucket() == bucket && segment.current.contains(leaf_of(key.hash(), bits)) {
+                let record = Record::decode(&record).map_err(|cause| repository.damaged(&segment.file, cause))?;
+                records.push((key.key(), record));
+            }
+        }
+        Ok(records)
+    }
+
+    /// Reads only the segments with the record's Merkle leaf. `None` also if these are damaged.
+    async fn transaction_record(&self, address: &KeyAddress) -> Result<Option<TransactionRecord>, BackupError> {
+        let Some(bucket) = self.whole.buckets.iter().find(|bucket| bucket.id == address.bucket) else {
+            return Ok(None);
+        };
+        let (hash, bits) = (KeyHash::of(bucket.id, &address.key), self.whole.partition_bits);
+        let slice = SliceId { partition: hash.partition(bits), keyspace: bucket.keyspace() };
+        for (index, segment) in self.whole.segments() {
+            if index.slice() != slice || !segment.current.contains(leaf_of(hash, bits)) {
+                continue;
+            }
+            let records = match self.records((index, segment), bucket.id).await {
+                Err(BackupError::Damaged { .. }) => continue,
+                records => records?,
+            };
+            if let Some((_, record)) = records.iter().find(|(key, _)| *key == address.key) {
+                return Ok(record.live().find_map(|version| TransactionRecord::decode(version.bytes()?)));
+            }
+        }
+        Ok(None)
+    }
 }
 
 fn values(record: &Record, value_type: ValueType, now: WallTime) -> Vec<ItemValue> {

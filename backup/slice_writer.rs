@@ -6,15 +6,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
 use cartwheel::message::Message;
 use cartwheel::message::client::{ErrorKind, RecordMerge, RequestError, SliceLeaves, SliceWrite};
 use cartwheel::store::{SliceId, StoredKey};
+use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
 use cartwheel::version::Record;
 use cartwheel_client::Client;
 use futures::future::try_join_all;
 
+use crate::item_value::expired_values;
 use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
@@ -33,6 +36,8 @@ pub struct SliceWriter<'a> {
     pub repository: &'a Repository,
     pub manifest: &'a Manifest,
     pub meter: Meter<'a>,
+    /// The cluster time, by which expired values are counted.
+    pub now: WallTime,
     /// The sums of the backup's records, by the Merkle leaves of the new cluster.
     pub expected: RefCell<BTreeMap<SliceId, Vec<Sum>>>,
 }
@@ -47,13 +52,14 @@ impl SliceWriter<'_> {
         let buckets = BTreeSet::from_iter(self.manifest.buckets.iter().map(|bucket| bucket.id));
         records
             .retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)) && buckets.contains(&key.bucket()));
+        let mut totals = Totals { expired_values: self.expired_values(&records), ..Totals::default() };
         if packed.len() <= PACKED_LEN_MAX {
             records.iter().for_each(|(key, record)| self.expect(key, record));
             if records.len() == unpacked && bits == self.nodes.partition_bits() {
-                return self.write_packed(slice, packed).await;
+                totals += self.write_packed(slice, packed).await?;
+                return Ok(totals);
             }
         }
-        let mut totals = Totals::default();
         // The records are in the order of their hashes, so the records of a new partition are adjacent.
         for records in records.chunk_by(|(one, _), (other, _)| self.slice_of(one) == self.slice_of(other)) {
             let slice = self.slice_of(&records[0].0);
@@ -64,6 +70,20 @@ impl SliceWriter<'_> {
             };
         }
         Ok(totals)
+    }
+
+    /// The values that are written, and that the cluster deletes as soon as the restore has ended.
+    fn expired_values(&self, records: &[(StoredKey, Bytes)]) -> u64 {
+        let mut count = 0;
+        for (key, record) in records {
+            let expired = Record::decode(record).map_or(0, |record| expired_values(&record, self.now));
+            // Tables lose their time to live, and the nodes' own records are no data of a client.
+            let expires = |bucket: &Bucket| bucket.table.is_none() && !bucket.is_derived();
+            if expired > 0 && self.manifest.buckets.iter().any(|bucket| bucket.id == key.bucket() && expires(bucket)) {
+                count += expired;
+            }
+        }
+        count
     }
 
     fn expect(&self, key: &StoredKey, record: &Bytes) {

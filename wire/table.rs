@@ -116,6 +116,15 @@ impl TableSchema {
         self.has_global_indexes() || self.is_backfilling()
     }
 
+    /// Makes this the schema of a restored table. A backup is no snapshot, so each global index needs a backfill. The time
+    /// to live is off, as in DynamoDB: it would delete the items that were restored.
+    pub fn prepare_restored(&mut self) {
+        self.ttl = None;
+        for index in &mut self.indexes {
+            index.is_backfilling = index.is_global;
+        }
+    }
+
     /// Numbers the indexes that this revision adds, whose numbers are zero.
     pub fn number_new_indexes(&mut self) {
         let first = self.revision.saturating_mul(NUMBERS_PER_REVISION);

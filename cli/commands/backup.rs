@@ -100,7 +100,7 @@ pub struct Report {
     #[serde(flatten)]
     summary: Summary,
     #[serde(flatten)]
-    totals: Totals,
+    pub totals: Totals,
     seconds: f64,
 }
 

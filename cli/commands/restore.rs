@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 use std::time::Instant;
 
 use cartwheel::message::client::UserDescription;
-use cartwheel_backup::{Gap, RestoreOptions, Restored, restore, restore_bucket};
+use cartwheel_backup::{Gap, RestoreOptions, Restored, Totals, restore, restore_bucket};
 use clap::Args;
 use serde::Serialize;
 
@@ -98,6 +98,14 @@ impl Restore {
 
 fn as_text(RestoreReport { report, added_users, missing }: &RestoreReport) -> String {
     let mut lines = vec![report.as_text("restored")];
+    let Totals { expired_values, discarded_intents, .. } = report.totals;
+    if expired_values > 0 {
+        lines.push(format!("Left out {} whose time to live has ended.", output::counted(expired_values, "value")));
+    }
+    if discarded_intents > 0 {
+        let writes = output::counted(discarded_intents, "write");
+        lines.push(format!("Left out {writes} of transactions whose commit the backup lacks."));
+    }
     if !added_users.is_empty() {
         let names: Vec<&str> = added_users.iter().map(|user| &*user.name).collect();
         lines.push(output::wrapped(&format!(

@@ -83,7 +83,7 @@ impl Metadata {
         }
     }
 
-    /// After a restore, backfills the indexes that the backup has lacked, and deletes those without a table.
+    /// After a restore, backfills all global indexes, deletes the indexes without a table, and turns each time to live off.
     pub(super) fn follow_restored_tables(&mut self) {
         let mut unused = BTreeSet::new();
         for bucket in self.buckets.iter().filter(|bucket| bucket.holds_indexes()) {
@@ -93,17 +93,8 @@ impl Metadata {
         for position in 0..self.buckets.len() {
             let bucket = &mut self.buckets[position];
             let lacks_indexes = indexes_of(bucket).is_some_and(|indexes| !unused.remove(&indexes.name));
-            if lacks_indexes && let Some(schema) = &mut bucket.table {
-                for index in &mut Arc::make_mut(schema).indexes {
-                    index.is_backfilling = index.is_global;
-                }
-            }
-            // The backup may have read some items before the backfill of their expiries.
-            if let Some(mut schema) = bucket.table.clone()
-                && let Some(ttl) = &mut Arc::make_mut(&mut schema).ttl
-            {
-                ttl.is_backfilling = true;
-                *bucket = bucket.clone().with_schema(schema);
+            if let Some(schema) = &mut bucket.table {
+                Arc::make_mut(schema).prepare_restored();
             }
             if lacks_indexes || lacks_shared && bucket.table.is_some() {
                 let table = bucket.clone();

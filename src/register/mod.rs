@@ -37,6 +37,7 @@ pub(crate) use batch::{Register, apply, version_of};
 pub use catch_up::CatchUp;
 pub use dedup_history::DedupHistories;
 pub use fence::{Fence, FencePurpose, Fenced};
+pub use intent::UnresolvedWrite;
 pub use item::{EntryChanges, ItemApplied, ItemChange, ItemEffect, ItemReply, ItemRules, ItemUse, TableRules};
 pub use lease_clock::LeaseClock;
 pub use operation::{Change, Guard, Operation, Outcome, TransactionChange, Verdict};
