@@ -4,6 +4,9 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Stdout, Write};
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
 use super::STANDARD_STREAM;
 use super::new_file::{NewFile, NoPlace};
 
@@ -11,6 +14,8 @@ use super::new_file::{NewFile, NoPlace};
 pub enum LineFile {
     Stream(BufWriter<Stdout>),
     File(PathBuf, BufWriter<NewFile>),
+    /// A file whose name ends with `.gz`.
+    Gzip(PathBuf, Box<GzEncoder<BufWriter<NewFile>>>),
     /// A file that is not created until the first line is written.
     Later(PathBuf),
     /// Failed output, which may end with a partial line.
@@ -41,7 +46,11 @@ impl LineFile {
             ErrorKind::NotFound => io::Error::other(NoPlace::NoFolder { folder: folder_of(path).to_owned() }),
             _ => cause,
         })?;
-        Ok(Self::File(path.to_owned(), BufWriter::new(file)))
+        let file = BufWriter::new(file);
+        if super::is_gzip(path) {
+            return Ok(Self::Gzip(path.to_owned(), Box::new(GzEncoder::new(file, Compression::default()))));
+        }
+        Ok(Self::File(path.to_owned(), file))
     }
 
     /// Writes complete lines. After an error nothing more is written, and the file is removed.
@@ -52,6 +61,7 @@ impl LineFile {
         let written = match self {
             Self::Stream(out) => out.write_all(lines),
             Self::File(_, file) => file.write_all(lines),
+            Self::Gzip(_, file) => file.write_all(lines),
             Self::Later(_) | Self::Broken => Ok(()),
         };
         if written.is_err() {
@@ -65,6 +75,7 @@ impl LineFile {
         match self {
             Self::Stream(mut out) => out.flush(),
             Self::Later(_) | Self::Broken => Ok(()),
+            Self::Gzip(path, file) => Self::File(path, file.finish()?).finish(),
             Self::File(path, file) => {
                 let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
                 file.sync()?;

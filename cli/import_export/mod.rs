@@ -6,6 +6,7 @@
 //!   export:  pages of keys ─► concurrently: get, write its file ─► lines ─► summary
 //! ```
 
+mod aws_manifest;
 mod file_tree;
 mod item;
 mod journal;
@@ -76,7 +77,7 @@ impl Shape {
     pub fn by_name(path: &Path) -> Self {
         let extension = path.extension().and_then(|extension| extension.to_str());
         match extension {
-            Some("jsonl" | "ndjson") => Self::Jsonl,
+            Some("jsonl" | "ndjson" | "gz") => Self::Jsonl,
             _ if path.as_os_str() == STANDARD_STREAM => Self::Jsonl,
             _ => Self::Tree,
         }
@@ -96,4 +97,9 @@ impl Shape {
     pub fn of_existing(path: &Path) -> Self {
         if path.is_dir() { Self::Tree } else { Self::Jsonl }
     }
+}
+
+/// Whether a file of JSON lines is compressed, by its name.
+fn is_gzip(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "gz")
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -105,7 +105,7 @@ impl Source {
     }
 
     fn lines(&self, path: &Path) -> Result<FileLines, StartError> {
-        let is_gzip = self.table.is_some() && (path.is_dir() || path.extension().is_some_and(|ending| ending == "gz"));
+        let is_gzip = self.table.is_some() && path.is_dir() || super::is_gzip(path) && !is_plain_text(path);
         let text = if is_gzip { Box::new(BufReader::new(GzipFiles::open(path)?)) } else { open(path)? };
         let mut lines = Lines::new(text, self.prefix.clone());
         lines.table.clone_from(&self.table);
@@ -195,6 +195,12 @@ enum OtherShape {
 
 fn check_tree(path: &Path) -> io::Result<()> {
     if std::fs::metadata(path)?.is_dir() { Ok(()) } else { Err(io::Error::other(OtherShape::File)) }
+}
+
+/// Whether a file begins with a line of JSON: 1.1.0 did not compress an export, whatever its name.
+fn is_plain_text(path: &Path) -> bool {
+    let mut first = [0];
+    path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut first)).is_ok() && first == *b"{"
 }
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {

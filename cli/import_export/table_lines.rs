@@ -1,5 +1,6 @@
 //! The items of a DynamoDB table as AWS exports and imports them: lines of DynamoDB JSON, in gzip files.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -11,8 +12,9 @@ use flate2::read::MultiGzDecoder;
 use serde::Deserialize;
 use walkdir::WalkDir;
 
-use super::ItemValue;
 use super::json_lines::{BadLine, Entry};
+use super::{ItemValue, aws_manifest};
+use crate::output;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -39,6 +41,8 @@ pub fn line_of(item: &[u8]) -> Vec<u8> {
     line
 }
 
+const OTHER_FORMAT: &str = "it has no file *.json.gz: export the table in the format DynamoDB JSON";
+
 /// The text of a gzip file, or of all files `*.json.gz` under a directory, in the order of their paths.
 pub struct GzipFiles {
     paths: std::vec::IntoIter<PathBuf>,
@@ -46,16 +50,35 @@ pub struct GzipFiles {
 }
 
 impl GzipFiles {
+    /// Reads each export with a manifest once, and fails if it is incomplete.
     pub fn open(path: &Path) -> io::Result<Self> {
         let mut paths = Vec::new();
+        let mut exports = BTreeSet::new();
         for found in WalkDir::new(path).sort_by_file_name() {
             let found = found?.into_path();
             if !found.is_dir() && (found == path || found.to_string_lossy().ends_with(".json.gz")) {
                 paths.push(found);
+            } else if found.ends_with(aws_manifest::SUMMARY) || found.ends_with(aws_manifest::FILES) {
+                exports.extend(found.parent().map(Path::to_owned));
             }
         }
-        if paths.is_empty() {
-            return Err(io::Error::other("it has no file *.json.gz: export the table in the format DynamoDB JSON"));
+        for export in &exports {
+            let listed = BTreeSet::from_iter(aws_manifest::verified_files(export)?);
+            if listed.iter().any(|file| !file.to_string_lossy().ends_with(".json.gz")) {
+                return Err(io::Error::other(OTHER_FORMAT));
+            }
+            if let Some(other) = paths.iter().find(|path| path.starts_with(export) && !listed.contains(*path)) {
+                return Err(io::Error::other(format!(
+                    "the manifest does not list {}: remove the file",
+                    other.display()
+                )));
+            }
+        }
+        if exports.is_empty() && path.is_dir() && !paths.is_empty() {
+            output::note(&format!("{} has no manifest, so a missing file would go unnoticed", path.display()));
+        }
+        if paths.is_empty() && exports.is_empty() {
+            return Err(io::Error::other(OTHER_FORMAT));
         }
         Ok(Self { paths: paths.into_iter(), file: Box::new(io::empty()) })
     }
