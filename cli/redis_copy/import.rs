@@ -10,7 +10,7 @@ use futures::stream::{self, StreamExt};
 use redis::{Pipeline, Value};
 
 use super::database::with_retries;
-use super::report::{Reason, Report};
+use super::report::{Reason, Report, Unusable};
 use super::server::{BATCH_BYTES, Server, is_wrong_type, parse};
 use super::stored::{self, ITEM_OVERHEAD, Type};
 use super::time_to_live::TimeToLive;
@@ -244,18 +244,28 @@ impl Importer<'_> {
     /// `None` for a value over the limit.
     fn encode(&mut self, one: &Found, reply: Option<Value>) -> Result<Option<Bytes>, CopyError> {
         let (command, _) = read_command(one.of);
+        let mut unusable = None;
         let (value, size) = if one.of == Type::String {
             let value: Vec<u8> = parse(command, reply)?;
+            if value.starts_with(b"HYLL") {
+                unusable = Some(Unusable::HyperLogLog);
+            }
             let size = value.len() as u64;
             (value, size)
         } else {
             let words: Vec<Vec<u8>> = parse(command, reply)?;
+            if one.of == Type::SortedSet && has_geohashes(&words) {
+                unusable = Some(Unusable::Geospatial);
+            }
             stored::encode(one.of, &words).ok_or(CopyError::BadReply { command })?
         };
         // With huge items, the header of the map or array can take a value over the bucket's limit.
         if size > self.limit(one.of) || value.len() > self.policy.value_len_max as usize {
             self.too_large(one, format!("{} bytes", size.max(value.len() as u64)));
             return Ok(None);
+        }
+        if let Some(kind) = unusable {
+            self.report.unusable(&one.key, kind);
         }
         Ok(Some(value.into()))
     }
@@ -305,6 +315,16 @@ impl Importer<'_> {
         let detail = format!("a {} of {size}, and the limit is {} bytes", one.of.name(), self.limit(one.of));
         self.report.leave_out(&one.key, Reason::TooLarge, detail);
     }
+}
+
+/// Whether the scores among the members and scores of a sorted set look like geohashes: whole numbers of 52 bits. Redis
+/// marks no geospatial index, so times in milliseconds are told apart by their size, and those in microseconds are not.
+fn has_geohashes(words: &[Vec<u8>]) -> bool {
+    let is_geohash = |score: &Vec<u8>| {
+        let score = str::from_utf8(score).ok().and_then(|text| text.parse::<f64>().ok());
+        score.is_some_and(|score| score.fract() == 0.0 && (1e13..(1_u64 << 52) as f64).contains(&score))
+    };
+    !words.is_empty() && words.iter().skip(1).step_by(2).all(is_geohash)
 }
 
 fn length_command(of: Type) -> &'static str {

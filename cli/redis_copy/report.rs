@@ -45,6 +45,21 @@ impl Reason {
     }
 }
 
+/// A type that Redis keeps in a string or a sorted set, and for which Cartwheel has no commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Unusable {
+    HyperLogLog,
+    Geospatial,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct UnusableKeys {
+    count: u64,
+    /// The first ten.
+    keys: Vec<String>,
+}
+
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
     pub bucket: String,
@@ -59,6 +74,8 @@ pub struct Summary {
     pub seconds: f64,
     /// The skipped and gone keys.
     pub reasons: BTreeMap<Reason, LeftOut>,
+    /// The keys that were copied, and that only an export makes usable again.
+    pub unusable: BTreeMap<Unusable, UnusableKeys>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -85,6 +102,19 @@ impl Summary {
             let more = left_out.keys - left_out.named.len() as u64;
             if more > 0 {
                 text += &format!("\n  and {more} more");
+            }
+        }
+        for (kind, UnusableKeys { count, keys }) in &self.unusable {
+            let heading = match kind {
+                Unusable::HyperLogLog => "HyperLogLog, which has no PF commands here",
+                Unusable::Geospatial => "probably a geospatial index, which has no GEO commands here",
+            };
+            text += &format!("\ncopied, but {heading}: {}", output::counted(*count, "key"));
+            for key in keys {
+                text += &format!("\n  \"{key}\"");
+            }
+            if *count > keys.len() as u64 {
+                text += &format!("\n  and {} more", count - keys.len() as u64);
             }
         }
         text
@@ -119,11 +149,15 @@ impl Report {
         let left_out = self.summary.reasons.entry(reason).or_default();
         left_out.keys += 1;
         if left_out.named.len() < NAMED_MAX {
-            let mut name = output::readable(&key[..key.len().min(NAME_LEN_MAX)]);
-            if key.len() > NAME_LEN_MAX {
-                name.push('…');
-            }
-            left_out.named.push(Named::new(name, detail));
+            left_out.named.push(Named::new(name_of(key), detail));
+        }
+    }
+
+    pub fn unusable(&mut self, key: &[u8], kind: Unusable) {
+        let unusable = self.summary.unusable.entry(kind).or_default();
+        unusable.count += 1;
+        if unusable.keys.len() < NAMED_MAX {
+            unusable.keys.push(name_of(key));
         }
     }
 
@@ -135,4 +169,12 @@ impl Report {
         self.bar.finish_and_clear();
         Summary { stopped, seconds: self.began.elapsed().as_millis() as f64 / 1000.0, ..self.summary }
     }
+}
+
+fn name_of(key: &[u8]) -> String {
+    let mut name = output::readable(&key[..key.len().min(NAME_LEN_MAX)]);
+    if key.len() > NAME_LEN_MAX {
+        name.push('…');
+    }
+    name
 }
