@@ -63,7 +63,8 @@ impl HandshakeCheck<'_> {
     pub fn check(&self, first: &Frame, listener_kind: ListenerKind) -> Result<(PeerKind, u16), RequestError> {
         let hello = read_hello(first)?;
         let (offered, mut supported) = (hello.versions, self.versions);
-        if listener_kind == ListenerKind::Bridge {
+        // A client at the wrong port needs no upgrade.
+        if listener_kind == ListenerKind::Bridge && matches!(hello.peer_kind, PeerKind::Node { .. }) {
             supported.min = supported.min.max(self.layout.state().epoch.metadata.version);
         }
         let version = supported.negotiate(offered).ok_or(RequestError::UnsupportedVersion { offered, supported })?;
