@@ -95,7 +95,8 @@ pub fn concurrent_force_removes(seed: u64) -> Simulation {
         .named("two removals at once")
         .configure(|config| config.ring.partitions = 8)
         .client("operator", |cluster| async move {
-            cluster.until(secs(45)).await;
+            // The failure detector takes a while to report the crash, and a removal needs 30 s of downtime after that.
+            cluster.until(secs(55)).await;
             let (one, other) = (cluster.client_of([4], 0).await, cluster.client_of([5], 0).await);
             let (one, other) = (one.unrecorded(), other.unrecorded());
             let (node, state) = (NodeId(1), MemberState::Removed);
