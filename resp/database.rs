@@ -349,8 +349,15 @@ impl<'a> Database<'a> {
     async fn run_groups(&self, groups: &[Group], watched_version: Option<u64>) -> Vec<GroupOutcome> {
         let mut outcomes = self.attempt(groups.iter(), watched_version).await;
         loop {
-            let failed: Vec<_> =
-                (0..groups.len()).filter(|&index| retries::is_transient(&groups[index], &outcomes[index])).collect();
+            let mut failed = Vec::new();
+            for (index, (group, outcome)) in groups.iter().zip(&outcomes).enumerate() {
+                // A refusal of only some calls must not make the others wait for the retries.
+                if retries::is_transient(group, outcome)
+                    && !retries::must_run_singly(group, outcome, self.is_transaction)
+                {
+                    failed.push(index);
+                }
+            }
             if failed.is_empty() || !retries::has_time_to_retry(self.remaining_ms()) {
                 return outcomes;
             }
