@@ -26,6 +26,9 @@ impl MetadataCommands<'_> {
     pub(super) async fn create_bucket(&self, bucket: TypedBucket) -> bool {
         let sets = (Setting::Bucket(bucket), Some(VALUE_LEN_MAX.into()));
         let mut policy = bucket.policy(self.load.bucket_ttl);
+        if bucket == TypedBucket::Sets && Dice::new(self.cluster.seed, "small sets").one_in(3) {
+            policy.siblings_max = 4;
+        }
         // A number that a bucket has had needs all nodes, and the other workloads must not wait for them.
         let is_first = self.cluster.history.borrow().commands.iter().all(|command| command.empties != Some(bucket));
         if self.load.has_redis && bucket == TypedBucket::Registers && is_first {

@@ -22,25 +22,33 @@ pub(super) const DATABASE: u8 = 200;
 
 const KEYS: [&str; 5] = ["string", "list", "hash", "set", "zset"];
 
+/// The limit of a string and of a collection. No run appends that much.
+const VALUE_LEN_MAX: u32 = 64 * 1024;
+
 /// `ARGV` is the element, the number of keys to append to, the instructions to waste, the bytes to allocate at the end,
-/// and the keys. The reply has the elements of each key before the appends.
+/// the bytes to append to the last key at the end, and the keys. The reply has the elements of each key before the appends.
 const SCRIPT: &str = "
+    local function append(key, element, score)
+        local appends = {string = {'append', key, element .. ','}, list = {'rpush', key, element},
+            hash = {'hset', key, element, 1}, set = {'sadd', key, element}, zset = {'zadd', key, score, element}}
+        redis.call(unpack(appends[key]))
+    end
     local read = {}
-    for index = 5, #ARGV do
-        local key, element = ARGV[index], ARGV[1]
+    for index = 6, #ARGV do
+        local key = ARGV[index]
         local reads = {string = {'get', key}, list = {'lrange', key, 0, -1}, hash = {'hkeys', key},
             set = {'smembers', key}, zset = {'zrange', key, 0, -1}}
         local found = redis.call(unpack(reads[key]))
         read[#read + 1] = found
-        if index - 4 <= tonumber(ARGV[2]) then
-            local appends = {string = {'append', key, element .. ','}, list = {'rpush', key, element},
-                hash = {'hset', key, element, 1}, set = {'sadd', key, element},
-                zset = {'zadd', key, found and #found or 0, element}}
-            redis.call(unpack(appends[key]))
+        if index - 5 <= tonumber(ARGV[2]) then
+            append(key, ARGV[1], found and #found or 0)
         end
     end
     for _ = 1, ARGV[3] do end
     string.rep('x', ARGV[4])
+    if ARGV[5] ~= '0' then
+        append(ARGV[#ARGV], string.rep('x', ARGV[5]), 0)
+    end
     return read";
 
 type Command = Vec<String>;
@@ -53,7 +61,11 @@ enum Way {
     LongScript,
     /// The script meets its limit after its appends.
     StoppedScript,
+    /// After its appends, the script takes a key over its limit.
+    ScriptOverLimit,
     Multi,
+    /// The last command takes a key over its limit.
+    MultiOverLimit,
     Watch,
 }
 
@@ -67,7 +79,7 @@ enum Reply {
 }
 
 fn policy() -> Policy {
-    Policy { redis_atomicity: RedisAtomicity::Strict, ..default_database(DATABASE) }
+    Policy { redis_atomicity: RedisAtomicity::Strict, value_len_max: VALUE_LEN_MAX, ..default_database(DATABASE) }
 }
 
 /// One request. The creation of the bucket fails until cluster version 2 is active, and a rollback may undo it.
@@ -85,12 +97,14 @@ pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, ti
     }
     let mut others = KEYS.to_vec();
     let keys = Vec::from_iter((0..dice.between(1, 4)).map(|_| others.remove(dice.below(others.len() as u64) as usize)));
-    let way = match dice.below(24) {
+    let way = match dice.below(26) {
         0..6 => Way::Script,
         6..9 => Way::LoadedScript,
         9 => Way::LongScript,
         10 => Way::StoppedScript,
-        11..18 => Way::Multi,
+        11 => Way::ScriptOverLimit,
+        12 => Way::MultiOverLimit,
+        13..20 => Way::Multi,
         _ => Way::Watch,
     };
     let appends = dice.below(keys.len() as u64 + 1) as usize;
@@ -127,8 +141,8 @@ impl Request<'_> {
         cluster.note(&format!("{way:?} of {element} to {:?} of {keys:?}: {outcome:?} {replies:?}", &keys[..appends]));
         if outcome == Outcome::Acknowledged {
             cluster.happened(match (way, keys.len()) {
-                (Way::StoppedScript, _) => {
-                    cluster.fail("a script has passed its limit on memory");
+                (Way::StoppedScript | Way::ScriptOverLimit | Way::MultiOverLimit, _) => {
+                    cluster.fail(format!("{way:?} of {element} has passed its limit"));
                     return false;
                 }
                 (Way::Script | Way::LoadedScript, 1) => "a Redis script on one key",
@@ -138,6 +152,9 @@ impl Request<'_> {
                 (Way::Watch, _) => "a Redis transaction after WATCH",
             });
         }
+        if matches!(way, Way::ScriptOverLimit | Way::MultiOverLimit) && outcome == Outcome::Refused && appends > 0 {
+            cluster.happened("Redis appends beside one that is over a limit");
+        }
         let recorded = &mut cluster.history.borrow_mut().list_transactions[element];
         recorded.span = Span { ended: cluster.now(), outcome, ..span };
         recorded.reads = keys.iter().map(ToString::to_string).zip(reads).collect();
@@ -146,13 +163,14 @@ impl Request<'_> {
 
     fn commands(&self, element: usize) -> Vec<Command> {
         let Self { way, keys, appends, .. } = *self;
-        let (instructions, bytes) = match way {
-            Way::LongScript => (150_000, 0),
-            Way::StoppedScript => (0, 1 << 30),
-            _ => (0, 0),
+        let (instructions, bytes, excess) = match way {
+            Way::LongScript => (150_000, 0, 0),
+            Way::StoppedScript => (0, 1 << 30, 0),
+            Way::ScriptOverLimit => (0, 0, VALUE_LEN_MAX),
+            _ => (0, 0, 0),
         };
         let eval = |keys: &[&str], appends| {
-            let arguments = words(&format!("0 {element} {appends} {instructions} {bytes} {}", keys.join(" ")));
+            let arguments = words(&format!("0 {element} {appends} {instructions} {bytes} {excess} {}", keys.join(" ")));
             [vec!["EVAL".to_owned(), SCRIPT.to_owned()], arguments].concat()
         };
         let reads = keys.iter().map(|key| match *key {
@@ -162,18 +180,25 @@ impl Request<'_> {
             "set" => words("SMEMBERS set"),
             _ => words("ZRANGE zset 0 -1"),
         });
-        let mut writes = Vec::from_iter(keys[..appends].iter().map(|key| match *key {
+        let append = |key: &str, element: &str| match key {
             "string" => words(&format!("APPEND string {element},")),
             "list" => words(&format!("RPUSH list {element}")),
             "hash" => words(&format!("HSET hash {element} 1")),
             "set" => words(&format!("SADD set {element}")),
-            _ => eval(&["zset"], 1),
-        }));
+            _ => words(&format!("ZADD zset 0 {element}")),
+        };
+        let mut writes = Vec::new();
+        for key in &keys[..appends] {
+            writes.push(if *key == "zset" { eval(&["zset"], 1) } else { append(key, &element.to_string()) });
+        }
         if appends > 1 {
             writes.push(words(&format!("COPY {} copy REPLACE", keys[0])));
         }
+        if way == Way::MultiOverLimit {
+            writes.push(append(keys[keys.len() - 1], &"x".repeat(VALUE_LEN_MAX as usize)));
+        }
         match way {
-            Way::Script | Way::LongScript | Way::StoppedScript => vec![eval(keys, appends)],
+            Way::Script | Way::LongScript | Way::StoppedScript | Way::ScriptOverLimit => vec![eval(keys, appends)],
             Way::LoadedScript => {
                 let by_sha = words(&format!("EVALSHA {}", cartwheel_lua::sha1_hex(SCRIPT.as_bytes())));
                 let load = [words("SCRIPT LOAD"), vec![SCRIPT.to_owned()]].concat();
@@ -181,7 +206,9 @@ impl Request<'_> {
                 let loads = if element.is_multiple_of(4) { vec![load] } else { Vec::new() };
                 [loads, vec![[&by_sha[..], &eval(keys, appends)[2..]].concat()]].concat()
             }
-            Way::Multi => [vec![words("MULTI")], reads.collect(), writes, vec![words("EXEC")]].concat(),
+            Way::Multi | Way::MultiOverLimit => {
+                [vec![words("MULTI")], reads.collect(), writes, vec![words("EXEC")]].concat()
+            }
             Way::Watch => {
                 let watch = words(&format!("WATCH {}", keys.join(" ")));
                 [vec![watch], reads.collect(), vec![words("MULTI")], writes, vec![words("EXEC")]].concat()

@@ -1,5 +1,6 @@
 //! The client library, with its operations on typed keys recorded in the history.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -147,6 +148,7 @@ impl TypedClient {
                 self.note_result(&write, (written.found, elements), total, &written.context);
             }
             self.note_condition(&write, &result);
+            self.check_full_set(&write.key, &result);
             let outcome = result.as_ref().map_or_else(ToString::to_string, |_| "ok".to_owned());
             let TypedWrite { key, adds, takes, ttl, condition, span, is_strict, is_over_http, .. } = &write;
             let ttl = Some(ttl.0).filter(|ttl| *ttl != NEVER);
@@ -184,6 +186,22 @@ impl TypedClient {
     }
 
     /// The outcome of a condition is a strict read.
+    /// A set is full only of elements that were added. The checker sees to it that the refused add has no effect.
+    fn check_full_set(&self, key: &BucketKey, result: &Result<Written, Error>) {
+        let Err(Some(RequestError::SetFull { elements, elements_max, .. })) = result.as_ref().map_err(Error::refusal)
+        else {
+            return;
+        };
+        self.cluster.happened("an add to a full set");
+        let history = self.cluster.history.borrow();
+        let writes = history.typed_writes.iter().filter(|write| write.key == *key);
+        let added = BTreeSet::from_iter(writes.filter_map(|write| write.adds.as_ref())).len() as u64;
+        if elements <= elements_max || *elements > added {
+            self.cluster
+                .fail(format!("{key} is full with {elements} of {elements_max} elements, and {added} were added"));
+        }
+    }
+
     fn note_condition(&self, write: &TypedWrite, result: &Result<Written, Error>) {
         let shows = match (&write.condition, result.as_ref().map_err(Error::refusal), &write.takes) {
             (Some(Condition::Absent), Ok(_), _)

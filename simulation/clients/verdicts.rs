@@ -1,20 +1,30 @@
-//! The check that requests succeed whenever `health`, `--safe-to-stop` and `/health/ready` say that they will.
+//! The check that requests succeed whenever `health`, `--safe-to-stop` and `/health/ready` say that they will, and
+//! that they name the hung disks for which requests fail.
 
-use cartwheel::health::{Health, Observations, StopVerdict, Verdict};
+use std::time::Duration;
+
+use cartwheel::failure::Sickness;
+use cartwheel::health::{Cause, Health, Observations, StopVerdict, Verdict};
 use cartwheel::node::NodeId;
 use cartwheel::quorum::QuorumKind::{All, Count, Each, Local, Quorum};
 use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error};
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 
 use super::cluster::Cluster;
 use super::http_client::is_ready;
 use crate::dice::Dice;
-use crate::time::secs;
+use crate::faults::Fault;
+use crate::time::{millis, secs};
 
 const BUCKET: &str = "verdicts";
 const KEYS: usize = 6;
+const HUNG_KEY: &str = "hung";
 
-/// Stops a node of a healthy cluster, which has a new bucket with random quorums, and starts the node again.
+/// The time in which a hang is noticed, and has lasted long enough to be reported.
+const HANG: Duration = secs(9);
+
+/// Stops a node of a healthy cluster, which has a new bucket with random quorums, and starts the node again. In some
+/// runs, all disks but one hang instead.
 pub(super) async fn check_verdicts(cluster: &Cluster, has_http: bool) {
     let mut dice = Dice::new(cluster.seed, "verdicts");
     let (r, w) = *dice.pick(&[(Local, Each), (Local, Local), (Quorum, Quorum), (Count(1), All)]);
@@ -31,6 +41,12 @@ pub(super) async fn check_verdicts(cluster: &Cluster, has_http: bool) {
         check.clients.push((member.node, cluster.library_client(vec![member.node.0], 8, None).await));
     }
     let stopped = dice.pick(&check.clients).0;
+    if (3..=5).contains(&check.clients.len()) && dice.one_in(3) {
+        if let Err(error) = check.hang_disks().await {
+            cluster.note(&format!("no verdict: {error}"));
+        }
+        return;
+    }
     if let Err(error) = check.stop(stopped).await {
         cluster.note(&format!("no verdict: {error}"));
     }
@@ -59,6 +75,56 @@ impl Check<'_> {
             self.cluster.happened("requests after a stop that was safe");
         } else if self.judge(node).await?.0.verdict != Verdict::Unavailable {
             self.expect_service(&format!("the cluster is available without {node}")).await;
+        }
+        Ok(())
+    }
+
+    /// Hangs the syncs of the last owner of a key, and later those of all other nodes but its first owner.
+    async fn hang_disks(&self) -> Result<(), Error> {
+        let located = self.clients[0].1.bucket(BUCKET).locate(HUNG_KEY).await?;
+        let owners = Vec::from_iter(located.owners.iter().map(|owner| owner.node));
+        let [healthy, .., last] = owners[..] else {
+            return Ok(());
+        };
+        let Some((_, client)) = self.clients.iter().find(|(node, _)| *node == healthy) else {
+            return Ok(());
+        };
+        if self.judge(healthy).await?.0.verdict != Verdict::Healthy {
+            return Ok(());
+        }
+        let others = Vec::from_iter(self.clients.iter().map(|(node, _)| node.0).filter(|node| *node != healthy.0));
+        let mut judged = Ok(());
+        for hung in [vec![last.0], others.clone()] {
+            self.cluster.inject(self.cluster.now(), Fault::StickSyncs(hung.clone()));
+            let put = async |turn: u64| {
+                self.cluster.sleep(millis(100 * turn)).await;
+                client.bucket(BUCKET).put(HUNG_KEY, "value").timeout(secs(1)).await.is_ok()
+            };
+            let puts = join_all((0..HANG.as_millis() as u64 / 100).map(put)).await;
+            judged = judged.and(self.expect_hung(&hung, &owners, puts.last() == Some(&true)).await);
+        }
+        self.cluster.inject(self.cluster.now(), Fault::Unstick(others));
+        judged
+    }
+
+    /// Fails the run unless `health` blames the hung disks of these owners, and only hung disks. If the last put has
+    /// failed, the cluster must be unavailable, and the first owner not safe to stop.
+    async fn expect_hung(&self, hung: &[u64], owners: &[NodeId], has_put: bool) -> Result<(), Error> {
+        let (health, stop) = self.judge(owners[0]).await?;
+        let blames = |node: &NodeId| health.causes.contains(&Cause::Sick { node: *node, sickness: Sickness::Disk });
+        let blames_all = owners.iter().all(|owner| blames(owner) || !hung.contains(&owner.0));
+        let is_false = |cause: &Cause| match cause {
+            Cause::Sick { node, sickness } => *sickness != Sickness::Disk || !hung.contains(&node.0),
+            cause => matches!(cause, Cause::Unreachable { .. }),
+        };
+        let hides_the_failure = !has_put && (stop.is_safe || health.verdict != Verdict::Unavailable);
+        if !blames_all || health.causes.iter().any(is_false) || hides_the_failure {
+            let put = if has_put { "succeeds" } else { "fails" };
+            self.cluster
+                .fail(format!("the disks of {hung:?} hang, a put {put}, and the verdicts are {health:?} and {stop:?}"));
+        }
+        if hung.len() > 1 {
+            self.cluster.happened("a verdict on several hung disks");
         }
         Ok(())
     }

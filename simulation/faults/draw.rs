@@ -80,6 +80,7 @@ impl Drawing<'_> {
             FaultKind::Suspend => self.suspend(at),
             FaultKind::PausedVm => self.paused_vm(at),
             FaultKind::Gray => self.gray(at),
+            FaultKind::SickDisks => self.sick_disks(at),
             FaultKind::DistantZones => self.distant_zones(at),
             FaultKind::ZoneOutage => self.zone_outage(at),
             FaultKind::ClockSkew => self.skew_clock(at),
@@ -196,6 +197,21 @@ impl Drawing<'_> {
         let end = at + Duration::from_secs(1) + self.length();
         let fault = *self.dice.pick(&GrayFault::ALL);
         fault.episode(node, &peers, at..end, self.dice)
+    }
+
+    fn sick_disks(&mut self, mut at: Duration) -> Vec<Planned> {
+        let first = self.node();
+        let count = self.dice.between(2, 4).min(self.nodes);
+        let nodes = Vec::from_iter((0..count).map(|next| (first + next) % self.nodes + 1));
+        let mut faults = Vec::new();
+        for node in nodes.iter().copied() {
+            let slow = Fault::DelaySyncs(node, Duration::from_millis(500));
+            faults.push((at, if self.dice.one_in(3) { slow } else { Fault::StickSyncs(vec![node]) }));
+            at += self.length();
+        }
+        faults.extend(nodes.iter().map(|node| (at, Fault::DelaySyncs(*node, Duration::ZERO))));
+        faults.push((at, Fault::Unstick(nodes)));
+        faults
     }
 
     fn zone(&self, zone: u64) -> Vec<u64> {

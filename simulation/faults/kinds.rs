@@ -88,6 +88,8 @@ pub enum FaultKind {
     DistantZones,
     /// All nodes of one zone lose power, or are cut off from the other zones.
     ZoneOutage,
+    /// The syncs of two or more disks hang or are slow, one disk after the other, and recover together.
+    SickDisks,
 }
 
 impl FaultKind {
@@ -103,6 +105,7 @@ impl FaultKind {
         (Self::Gray, 50),
         (Self::DistantZones, 50),
         (Self::ZoneOutage, 70),
+        (Self::SickDisks, 25),
     ];
 
     /// The kinds that a seed draws together.

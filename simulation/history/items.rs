@@ -10,6 +10,9 @@ use super::span::{NEVER, START, Span};
 /// How far the cluster time may be ahead while one clock is wrong.
 const CLOCK_ERROR_MAX: Duration = Duration::from_secs(1);
 
+/// A write with an earlier acknowledgement has written its index entries: a node tries at least this long.
+const ENTRIES_TIME: Duration = Duration::from_millis(500);
+
 #[derive(Debug)]
 pub(crate) struct ItemWrite {
     pub table: &'static str,
@@ -54,6 +57,32 @@ pub(crate) fn readable_items(
         items.push(Value::Null);
     }
     items
+}
+
+/// The last time up to `before` at which none of these writes of one key was in flight, if a global index certainly had
+/// the item's entry then.
+pub(crate) fn indexed_since(
+    writes: &[&ItemWrite],
+    before: Duration,
+    has_entry: impl Fn(&Value) -> bool,
+) -> Option<Duration> {
+    let mut writes = Vec::from_iter(writes.iter().filter(|write| write.span.is_possible()));
+    writes.sort_by_key(|write| write.span.asked);
+    let mut since = before;
+    for write in writes.iter().rev() {
+        if write.span.asked < since && write.span.ended >= since {
+            since = write.span.asked;
+        }
+    }
+    writes.retain(|write| write.span.asked < since);
+    // A write that keeps the index key writes no entry, so a lost entry matters until the item has left the index.
+    let left = writes.iter().filter(|write| write.span.acknowledged() < since && !has_entry(&write.item));
+    let left = left.map(|write| write.span.asked).max().unwrap_or_default();
+    let is_indexed = |write: &&&ItemWrite| {
+        let acknowledged = write.span.acknowledged();
+        acknowledged < left || acknowledged < write.span.asked + ENTRIES_TIME
+    };
+    writes.iter().all(is_indexed).then_some(since)
 }
 
 #[cfg(test)]

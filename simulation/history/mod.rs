@@ -36,7 +36,7 @@ pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
 pub use damage::{LostFact, Rollback, UnsyncedLoss, WrongClock};
 pub use dropped_ids::DroppedIds;
-pub(crate) use items::{ItemWrite, expiry_of, readable_items};
+pub(crate) use items::{ItemWrite, expiry_of, indexed_since, readable_items};
 pub use json::json_lines;
 pub use lists::ListTransaction;
 pub use operation::{Asked, Ended};

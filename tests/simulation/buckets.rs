@@ -192,3 +192,8 @@ fn concurrent_creations_of_one_bucket_name_create_one_bucket() {
 fn a_request_follows_its_key_to_another_shard_after_a_truncation() {
     crate::seeds::assert_clean(crate::cases::truncations::beside_requests);
 }
+
+#[test]
+fn no_increment_waits_for_a_bucket_that_was_truncated() {
+    crate::seeds::assert_clean(crate::cases::truncations::beside_increments);
+}

@@ -1,9 +1,9 @@
 //! DynamoDB tables in cases that the random mix meets too seldom.
 
 use crate::cases::dynamodb::{
-    disabled_time_to_live, lagging_index, large_outcomes, late_removals, paused_indexer, retries,
-    retry_after_a_native_write, retry_at_a_node_with_the_deleted_table, retry_at_an_outdated_node, rolling_restart,
-    writes_without_entries,
+    disabled_time_to_live, indexer_with_a_hung_disk, lagging_index, large_outcomes, late_removals, moves_behind_a_page,
+    paused_indexer, retries, retry_after_a_native_write, retry_at_a_node_with_the_deleted_table,
+    retry_at_an_outdated_node, rolling_restart, token_after_a_truncation, writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -60,4 +60,19 @@ fn a_node_that_has_missed_the_activation_does_not_refuse_the_retry_of_a_new_tabl
 #[test]
 fn a_node_that_has_missed_a_deletion_does_not_refuse_the_retry_of_a_new_table() {
     assert_clean(retry_at_a_node_with_the_deleted_table);
+}
+
+#[test]
+fn a_page_has_an_item_that_moves_into_the_part_that_was_read() {
+    assert_clean(moves_behind_a_page);
+}
+
+#[test]
+fn a_token_stands_for_no_success_after_a_truncation() {
+    assert_clean(token_after_a_truncation);
+}
+
+#[test]
+fn another_node_builds_the_index_of_a_node_whose_disk_hangs() {
+    assert_clean(indexer_with_a_hung_disk);
 }

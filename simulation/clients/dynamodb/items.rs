@@ -63,9 +63,28 @@ fn plan(sdk: &mut Sdk<'_>, table: &'static str, key: &Value, ttl: Option<Duratio
             Planned { serial, operation: "UpdateItem", request: update_to(table, &item), in_batch }
         }
     };
-    let span = Span::begin(sdk.cluster.now());
-    sdk.cluster.history.borrow_mut().item_writes.push(ItemWrite { table, key: key.clone(), item, span, seen: NEVER });
+    begin(sdk.cluster, table, key, item);
     planned
+}
+
+fn begin(cluster: &Cluster, table: &'static str, key: &Value, item: Value) {
+    let span = Span::begin(cluster.now());
+    cluster.history.borrow_mut().item_writes.push(ItemWrite { table, key: key.clone(), item, span, seen: NEVER });
+}
+
+/// Gives an item of [`GOODS`] this colour, and each grade in turn.
+pub(super) async fn move_back_and_forth(sdk: &mut Sdk<'_>, colour: &str) {
+    let key = sdk.dice.pick(&tables::keys()).clone();
+    for grade in INDEX_KEYS.iter().cycle().skip(sdk.dice.below(2) as usize).take(3) {
+        let serial = sdk.cluster.history.borrow().item_writes.len();
+        let mut item = draw_item(sdk, &key, serial, None);
+        (item["colour"], item["grade"]) = (json!({"S": colour}), json!({"S": grade}));
+        tables::note_records(sdk.cluster, GOODS, &item);
+        let request = update_to(GOODS, &item);
+        begin(sdk.cluster, GOODS, &key, item);
+        let (span, _) = sdk.access(GOODS, "UpdateItem", &request).await;
+        sdk.cluster.history.borrow_mut().item_writes[serial].span = span;
+    }
 }
 
 fn draw_item(sdk: &mut Sdk<'_>, key: &Value, serial: usize, ttl: Option<Duration>) -> Value {

@@ -33,6 +33,8 @@ pub(super) async fn work(cluster: Cluster, load: &Workload, retry_policy: RetryP
             lists::step_on_hot_item(&cluster).await;
         } else if table == tables::LISTS {
             lists::step(&mut sdk).await;
+        } else if table == tables::GOODS && sdk.dice.one_in(10) {
+            pages::read_beside_moves(&mut sdk).await;
         } else if sdk.dice.one_in(4) {
             pages::read_any(&mut sdk, table).await;
         } else {

@@ -1,13 +1,20 @@
 //! Paged queries and scans of a table or an index.
 
+use std::time::Duration;
+
 use cartwheel::table::{Index, KeySchema, TableSchema};
+use futures::future::join;
 use serde_json::{Value, json};
 
-use super::items::{check_item, elements, readable};
+use super::items::{check_item, elements, move_back_and_forth, readable};
 use super::sdk::Sdk;
-use super::tables::{self, GOODS, INDEX_KEYS, PARTITION_KEYS};
+use super::tables::{self, BY_COLOUR, GOODS, INDEX_KEYS, PARTITION_KEYS};
 use crate::clients::cluster::Cluster;
-use crate::history::Span;
+use crate::history::{Span, indexed_since};
+use crate::time::{millis, secs};
+
+/// How long after a move the item's old entry still serves a page (docs/DYNAMODB.md).
+const MOVE_GRACE: Duration = secs(4);
 
 pub(super) struct PagedRead<'a> {
     table: &'a str,
@@ -42,6 +49,28 @@ pub(super) async fn read_any(sdk: &mut Sdk<'_>, table: &str) {
             None => "several pages of a DynamoDB table",
         });
     }
+}
+
+/// Queries a partition of a global index, while an item changes its sort key in it.
+pub(super) async fn read_beside_moves(sdk: &mut Sdk<'_>) {
+    let cluster = sdk.cluster;
+    let Some(schema) = tables::find(cluster, GOODS).and_then(|bucket| bucket.table) else {
+        return;
+    };
+    let index = schema.indexes.iter().find(|index| index.name == BY_COLOUR.0);
+    let colour = *sdk.dice.pick(&INDEX_KEYS);
+    let mut read = PagedRead::scan(GOODS, &schema, index, tables::keys().len() + 1);
+    (read.partition, read.is_reversed) = (Some(colour), sdk.dice.one_in(2));
+    let queries = async {
+        let mut sdk = Sdk::new(cluster);
+        for _ in 0..4 {
+            cluster.sleep(millis(sdk.dice.below(30))).await;
+            if read.items(&mut sdk).await.is_none() {
+                return;
+            }
+        }
+    };
+    join(move_back_and_forth(sdk, colour), queries).await;
 }
 
 impl<'a> PagedRead<'a> {
@@ -108,6 +137,7 @@ impl<'a> PagedRead<'a> {
                 for item in elements(&page["Items"]) {
                     check_item(cluster, &tables::key_of(item), item, span);
                 }
+                self.check_index_page(cluster, &request, &page, span);
             }
             let Some(last) = page.get("LastEvaluatedKey") else {
                 self.check_omissions(cluster, &items, Span { asked, ..span });
@@ -122,11 +152,14 @@ impl<'a> PagedRead<'a> {
         if new.len() > self.limit || new.len() < self.limit && page.get("LastEvaluatedKey").is_some() {
             return Err("is neither full nor the last page");
         }
-        for item in new {
+        for (position, item) in new.iter().enumerate() {
+            if new[..position].iter().any(|other| tables::key_of(other) == tables::key_of(item)) {
+                return Err("has an item twice");
+            }
             if !self.covers(item) {
                 return Err("has an item outside its range");
             }
-            // An item that moves during the read may show at two keys of an index.
+            // An item that moves between two pages may show at two keys of an index.
             let is_same = |other: &Value| {
                 tables::key_of(other) == tables::key_of(item)
                     && self.key.attributes().all(|attribute| other[&attribute.name] == item[&attribute.name])
@@ -146,15 +179,65 @@ impl<'a> PagedRead<'a> {
         Ok(())
     }
 
-    /// An item that has stayed at one key of the range must show. Only a global index may lag.
+    /// An item must show in a page of a global index if it has been in the page's range and in one partition of the index
+    /// throughout, and its entries were written.
+    fn check_index_page(&self, cluster: &Cluster, request: &Value, page: &Value, span: Span) {
+        let (start, end) = (request.get("ExclusiveStartKey"), page.get("LastEvaluatedKey"));
+        // The order of the partitions in a scan is not known.
+        if !self.is_global() || self.partition.is_none() && (start.is_some() || end.is_some()) {
+            return;
+        }
+        let (low, high) = if self.is_reversed { (end, start) } else { (start, end) };
+        for key in tables::keys() {
+            let states = self.indexed_states(cluster, &key, span);
+            let is_in_range = |item: &Value| {
+                self.covers(item)
+                    && item[&self.key.partition.name] == states[0][&self.key.partition.name]
+                    && low.is_none_or(|low| self.sort_key(item) > self.sort_key(low))
+                    && high.is_none_or(|high| self.sort_key(item) < self.sort_key(high))
+            };
+            if states.is_empty() || !states.iter().all(is_in_range) {
+                continue;
+            }
+            if elements(&page["Items"]).iter().all(|item| tables::key_of(item) != key) {
+                cluster.fail(format!("the page {page} of {request} of {span:?} lacks {}", json!(states)));
+            }
+            if states.iter().any(|item| self.sort_key(item) != self.sort_key(&states[0])) {
+                cluster.happened("an item that moved during a page of a global index");
+            }
+        }
+    }
+
+    /// The states of an item from its last write before a read of a global index to the end of the read. Empty if the
+    /// index may lack the item's entry.
+    fn indexed_states(&self, cluster: &Cluster, key: &Value, span: Span) -> Vec<Value> {
+        let history = cluster.history.borrow();
+        // The other index is created and deleted during the run, and its entries are the backfill's.
+        let is_as_old_as_the_table = self.index.is_some_and(|index| index.name == BY_COLOUR.0);
+        if !is_as_old_as_the_table || history.rollback.is_some() || history.had_a_full_disk_since(Duration::ZERO) {
+            return Vec::new();
+        }
+        let writes =
+            Vec::from_iter(history.item_writes.iter().filter(|write| write.table == GOODS && write.key == *key));
+        let has_entry = |item: &Value| self.key.attributes().all(|attribute| item.get(&attribute.name).is_some());
+        match indexed_since(&writes, span.asked, has_entry) {
+            Some(asked) if span.ended <= asked + MOVE_GRACE => readable(cluster, key, Span { asked, ..span }),
+            _ => Vec::new(),
+        }
+    }
+
+    /// An item that has stayed at one key of the range must show in some page.
     fn check_omissions(&self, cluster: &Cluster, items: &[Value], span: Span) {
-        if self.table != GOODS || self.is_global() {
+        if self.table != GOODS {
             return;
         }
         for key in tables::keys() {
-            let states = readable(cluster, &key, span);
-            let stays = |item| self.covers(item) && self.sort_key(item) == self.sort_key(&states[0]);
-            if states.iter().all(stays) && items.iter().all(|item| tables::key_of(item) != key) {
+            let states =
+                if self.is_global() { self.indexed_states(cluster, &key, span) } else { readable(cluster, &key, span) };
+            let stays = |item: &Value| {
+                self.covers(item) && self.key.attributes().all(|part| item[&part.name] == states[0][&part.name])
+            };
+            if !states.is_empty() && states.iter().all(stays) && items.iter().all(|item| tables::key_of(item) != key) {
                 cluster.fail(format!("{} of {span:?} lacks {}", self.request(), json!(states)));
             }
         }

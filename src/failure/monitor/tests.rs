@@ -181,6 +181,34 @@ fn a_node_that_pauses_again_and_again_stays_avoided_and_blames_its_own_cpu() {
 }
 
 #[test]
+fn a_node_that_runs_for_3_ms_of_each_100_blames_its_own_cpu() {
+    let mut cluster = Cluster::new(1);
+    cluster.has_late_requests = true;
+    for _ in 0..80 {
+        cluster.frozen = Some(A);
+        cluster.run(97);
+        cluster.frozen = None;
+        cluster.run(3);
+    }
+    assert_eq!(cluster.ranking(A).lasting_sickness, Some(Sickness::Cpu));
+}
+
+#[test]
+fn disks_that_hang_one_after_the_other_all_stay_sick() {
+    let mut cluster = Cluster::new(1);
+    for hung in 1..=3 {
+        for _ in 0..2000 {
+            cluster.disk_ms[..hung].iter_mut().for_each(|delay_ms| *delay_ms += 10);
+            cluster.run(10);
+        }
+        for node in [A, B, C] {
+            let Ranking { lasting_sickness, is_disk_hung, .. } = cluster.ranking(node);
+            assert_eq!((lasting_sickness, is_disk_hung), ((node < hung).then_some(Sickness::Disk), node < hung));
+        }
+    }
+}
+
+#[test]
 fn a_node_whose_own_connections_hang_tells_the_peers_that_reach_it() {
     let mut cluster = Cluster::new(1);
     cluster.has_late_requests = true;

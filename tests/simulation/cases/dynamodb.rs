@@ -138,7 +138,10 @@ pub fn retry_at_an_outdated_node(seed: u64) -> Simulation {
     };
     Simulation::from_seed(seed)
         .named("a retry at an outdated node")
-        .configure(|config| config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}"))
+        .configure(|config| {
+            config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
+            config.cluster.founding_version = 1;
+        })
         .client("operator", operator)
         .at(secs(3), Fault::Hold(links(&[3], &[1, 2])))
 }
@@ -195,9 +198,11 @@ pub fn paused_indexer(seed: u64) -> Simulation {
         expect("the index", &scan_index(&mut sdk).await?["Items"], &json!([item("a", "low")]))?;
         let bucket = client.bucket(TABLE);
         let key = bucket.keys().try_next().await?.ok_or("the table is empty")?;
-        bucket.replace(&key, item("a", "high").to_string()).await?;
+        let mut blue = item("a", "low");
+        blue["colour"] = json!({"S": "blue"});
+        bucket.replace(&key, blue.to_string()).await?;
         cluster.sleep(secs(3)).await;
-        expect("the index without its repair", &scan_index(&mut sdk).await?["Items"], &json!([]))?;
+        expect("the index without its repair", &sdk.call("Query", &query("blue")).await?["Items"], &json!([]))?;
         client.change_jobs(JobKind::Index, JobChange::Resume).await?;
         Ok(())
     })
@@ -226,6 +231,85 @@ pub fn late_removals(seed: u64) -> Simulation {
             expect("the size of the index", &scan_index(&mut sdk).await?["Count"], &json!(ITEMS))
         })
         .at(secs(6), Fault::FixLatency(links(&[4], &[1, 2, 3]), millis(200)))
+}
+
+/// One item moves to the front of a partition of the index while a distant node reads the page, in several rounds.
+pub fn moves_behind_a_page(seed: u64) -> Simulation {
+    const ITEMS: u64 = 8;
+    simulation(seed, "an item that moves behind a page")
+        .joining(1)
+        .client("alice", |cluster| async move {
+            let mut sdk = with_table(&cluster).await?;
+            for number in 0..ITEMS {
+                put(&mut sdk, 1, &item(&number.to_string(), "m")).await?;
+            }
+            // The native protocol deletes these items, and leaves their entries to the paused indexer.
+            let client = cluster.client_of([1], 4).await.unrecorded().clone();
+            client.change_jobs(JobKind::Index, JobChange::Pause).await?;
+            cluster.sleep(secs(1)).await;
+            for key in client.bucket(TABLE).keys().try_collect::<Vec<_>>().await? {
+                client.bucket(TABLE).delete(&key).await?;
+            }
+            put(&mut sdk, 1, &item("busy", "z")).await?;
+            cluster.until(secs(9)).await;
+            let mut query = query("red");
+            query["Limit"] = json!(2);
+            let mut call = sdk.prepare("Query", &query);
+            let moves = async {
+                cluster.sleep(millis(300)).await;
+                put(&mut Sdk::new(&cluster), 1, &item("busy", "a")).await
+            };
+            let (page, _) = futures::try_join!(sdk.attempt(4, &mut call), moves)?;
+            client.change_jobs(JobKind::Index, JobChange::Resume).await?;
+            expect("the page", &page["Items"], &json!([item("busy", "a")]))
+        })
+        .at(secs(8), Fault::FixLatency(links(&[4], &[1, 2, 3]), millis(100)))
+}
+
+/// A transaction is sent again with its token, before and after a truncation.
+pub fn token_after_a_truncation(seed: u64) -> Simulation {
+    simulation(seed, "a token after a truncation").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let transfer = json!({"ClientRequestToken": "transfer", "TransactItems": [{"Update": increment("a")}]});
+        for _ in 0..2 {
+            sdk.call("TransactWriteItems", &transfer).await?;
+        }
+        expect("the item", &get(&mut sdk, "a").await?["hits"], &json!({"N": "1"}))?;
+        cluster.client().await.unrecorded().truncate_bucket(TABLE).await?;
+        cluster.sleep(secs(2)).await;
+        match sdk.call("TransactWriteItems", &transfer).await {
+            Err(failure) if failure.is("InternalServerError") => {}
+            other => return Err(format!("the token has got {other:?}").into()),
+        }
+        expect("the item after the truncation", &get(&mut sdk, "a").await?, &Value::Null)
+    })
+}
+
+/// Each node's disk hangs in turn, and the table gets a new index meanwhile.
+pub fn indexer_with_a_hung_disk(seed: u64) -> Simulation {
+    simulation(seed, "an indexer whose disk hangs")
+        .client("alice", |cluster| async move {
+            let mut sdk = with_table(&cluster).await?;
+            for hung in 1..=3 {
+                let (healthy, index) = (hung % 3 + 1, format!("index-{hung}"));
+                cluster.inject(cluster.now(), Fault::StickSyncs(vec![hung]));
+                cluster.sleep(millis(100)).await;
+                put(&mut sdk, healthy, &item("a", &index)).await?;
+                let created = json!({"IndexName": index, "KeySchema": [{"AttributeName": "grade", "KeyType": "HASH"}],
+                "Projection": {"ProjectionType": "ALL"}});
+                let update = json!({"TableName": TABLE, "GlobalSecondaryIndexUpdates": [{"Create": created}],
+                "AttributeDefinitions": [{"AttributeName": "grade", "AttributeType": "S"}]});
+                let mut call = sdk.prepare("UpdateTable", &update);
+                sdk.attempt(healthy, &mut call).await?;
+                cluster.sleep(secs(20)).await;
+                let mut call = sdk.prepare("Scan", &json!({"TableName": TABLE, "IndexName": index}));
+                expect("the new index", &sdk.attempt(healthy, &mut call).await?["Count"], &json!(1))?;
+                cluster.inject(cluster.now(), Fault::Unstick(vec![hung]));
+                cluster.sleep(secs(15)).await;
+            }
+            Ok(())
+        })
+        .at_most(secs(200))
 }
 
 /// One item expires before the table's time to live is disabled, and the time of another one comes afterwards.
@@ -310,6 +394,11 @@ fn item(name: &str, grade: &str) -> Value {
 fn increment(name: &str) -> Value {
     let one = json!({":one": {"N": "1"}});
     json!({"TableName": TABLE, "Key": key(name), "UpdateExpression": "ADD hits :one", "ExpressionAttributeValues": one})
+}
+
+fn query(colour: &str) -> Value {
+    let (condition, values) = ("colour = :colour", json!({":colour": {"S": colour}}));
+    json!({"TableName": TABLE, "IndexName": "by-colour", "KeyConditionExpression": condition, "ExpressionAttributeValues": values})
 }
 
 async fn put(sdk: &mut Sdk<'_>, node: u64, item: &Value) -> Result<Value, Failure> {

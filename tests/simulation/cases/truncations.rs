@@ -1,10 +1,10 @@
-//! Requests that are between a session and their shard when their bucket is truncated.
+//! Requests that are in flight when their bucket is truncated.
 
 use bytes::Bytes;
 use cartwheel::message::client::{Get, Part, QuorumOptions};
-use cartwheel_client::BucketPolicy;
-use cartwheel_simulation::{ClientResult, Cluster, Simulation};
-use futures::future::{try_join, try_join_all};
+use cartwheel_client::{BucketPolicy, ConflictRule};
+use cartwheel_simulation::{ClientResult, Cluster, Simulation, millis, secs};
+use futures::future::{join, join_all, try_join, try_join_all};
 
 const BUCKET: &str = "flushed";
 
@@ -13,6 +13,34 @@ const BUCKET: &str = "flushed";
 pub fn beside_requests(seed: u64) -> Simulation {
     let simulation = Simulation::from_seed(seed).named("requests beside truncations").nodes(3);
     simulation.configure(|config| config.ring.partitions = 8).client("reader", read_and_truncate)
+}
+
+/// Increments of a register are in flight during its bucket's truncations.
+pub fn beside_increments(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("increments beside truncations").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("writer", increment_and_truncate)
+}
+
+async fn increment_and_truncate(cluster: Cluster) -> ClientResult {
+    let client = cluster.client_of(1..=1, 0).await.unrecorded().clone();
+    let policy = BucketPolicy::default_bucket(3);
+    cluster.until(secs(3)).await;
+    client
+        .create_bucket(BucketPolicy { name: BUCKET.to_owned(), conflict: ConflictRule::Linearizable, ..policy })
+        .await?;
+    for _ in 0..4 {
+        cluster.sleep(secs(2)).await;
+        let increment = async |turn: u64| {
+            cluster.sleep(millis(2 * turn)).await;
+            let began = cluster.now();
+            let result = client.bucket(BUCKET).counter((turn % 8).to_string()).add(1).await;
+            if cluster.now() > began + secs(2) {
+                cluster.fail(format!("an increment has waited from {began:?} to {:?} for {result:?}", cluster.now()));
+            }
+        };
+        join(join_all((0..100).map(increment)), client.truncate_bucket(BUCKET)).await.1?;
+    }
+    Ok(client.delete_bucket(BUCKET).await?)
 }
 
 async fn read_and_truncate(cluster: Cluster) -> ClientResult {
