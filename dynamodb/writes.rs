@@ -6,14 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::key::BucketId;
+use cartwheel::limits::TRANSACTION_BYTES_MAX;
 use cartwheel::message::client::{
     ClientReply, ErrorKind, ItemAction, Operation, Put, RequestError, Transact, TransactItem,
 };
 use cartwheel::register::{EntryChanges, ItemReply};
+use cartwheel::transaction::Plan;
 use cartwheel::version::RequestId;
 use cartwheel_actors::TransactionOutcome;
 use cartwheel_dynamodb_api::{Table, Transacted};
-use cartwheel_items::{Item, ItemWrite, WriteOutcome};
+use cartwheel_items::{Item, ItemWrite, MAX_ITEM_BYTES, WriteOutcome};
 use futures::future::{join, join_all};
 use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
@@ -27,6 +29,9 @@ use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
 
 /// How long a reply waits for index entries. The indexer writes those that are left.
 const ENTRIES_TIME: Duration = Duration::from_secs(1);
+
+/// The items that are read at once for their sizes: at most 20 MiB.
+const SIZES_AT_ONCE: usize = 50;
 
 type Writes<'a> = &'a [(&'a Table, ItemWrite)];
 
@@ -87,8 +92,9 @@ pub async fn transact(
             expiry: None,
         });
     }
-    let TransactionOutcome { committed, item_replies } =
-        decide(session, Transact { items, request }, canonical_digest).await;
+    let transact = Transact { items, request };
+    check_stored_bytes(session, &transact).await?;
+    let TransactionOutcome { committed, item_replies } = decide(session, transact, canonical_digest).await;
     let is_replayed = item_replies.is_empty();
     let mut outcomes = vec![None; writes.len()];
     let mut entries = vec![None; writes.len()];
@@ -120,6 +126,36 @@ pub async fn transact(
         }
         Err(error) => Err(error),
     }
+}
+
+/// Refuses a transaction whose stored items are over the limit of a transaction. Each Prepare writes its whole item, so a
+/// small request for large items would time out.
+async fn check_stored_bytes(session: &Session<'_>, transact: &Transact) -> Result<(), RequestError> {
+    if transact.items.len() * MAX_ITEM_BYTES <= TRANSACTION_BYTES_MAX {
+        return Ok(());
+    }
+    let mut bytes = 0;
+    for items in transact.items.chunks(SIZES_AT_ONCE) {
+        let keys = items.iter().map(|item| (item.bucket.as_str(), item.key.clone())).collect();
+        for got in session.as_node().get_each(keys).await {
+            bytes += got?.values.iter().map(|stored| stored.value.len()).sum::<usize>();
+        }
+        if bytes > TRANSACTION_BYTES_MAX {
+            break;
+        }
+    }
+    if bytes <= TRANSACTION_BYTES_MAX {
+        return Ok(());
+    }
+    // A retry gets its first outcome, also if that has made the items large.
+    let records = Plan::new(&session.gateway.ring(), transact.items.clone())?.record_bucket();
+    let record_key = Plan::record_key(session.caller.principal(), transact.request);
+    if !session.as_node().get(&records.name, record_key).await?.values.is_empty() {
+        return Ok(());
+    }
+    let cause =
+        format!("its stored items have {bytes} bytes or more, over the limit of {TRANSACTION_BYTES_MAX}: split it");
+    Err(RequestError::BadTransaction { cause })
 }
 
 /// Sends a transaction until it is decided, or the hold ends.
