@@ -317,6 +317,7 @@ impl Monitor {
             }
         }
         jitters.sort_unstable();
+        let farthest = self.peers.values().filter(|peer| peer.is_measured()).filter_map(ProbedPeer::baseline).max();
         for (node, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_probing) {
             // The median of the other links: a slow link must not raise its own limit.
             let others = Vec::from_iter(jitters.iter().filter(|(_, other)| other != node));
@@ -331,7 +332,9 @@ impl Monitor {
                 let floor = 2 * usual.max(self.lag.get(now)).max(Duration::from_millis(reported_ms.into()));
                 limit = shortened.max(floor).min(limit / 2);
             }
-            peer.judge(limit, self.resumed, now);
+            // A link on demand may open to a peer that is slow already, whose first round trips would pass for its distance.
+            let presumed = if accusers.get(node).is_some_and(|suspicions| *suspicions > 1) { farthest } else { None };
+            peer.judge(limit, presumed, self.resumed, now);
         }
         for peer in self.peers.values_mut() {
             if peer.is_linked && peer.rank(self.node, now) != Rank::Healthy {

@@ -80,7 +80,7 @@ impl ProbedPeer {
     }
 
     pub(super) fn is_probe_due(&self, now: Moment) -> bool {
-        let is_wanted = now < self.watched_until || self.replies < FIRST_PROBES;
+        let is_wanted = now < self.watched_until || !self.is_measured();
         let interval = if self.is_urgent { LATE_AFTER } else { PROBE_EVERY };
         self.is_linked && is_wanted && !self.is_probing && now.since(self.probed) >= interval
     }
@@ -92,11 +92,18 @@ impl ProbedPeer {
     }
 
     /// Judges the probe in flight. The time before `resumed` does not count, since this node was paused then.
-    pub(super) fn judge(&mut self, tolerance: Duration, resumed: Moment, now: Moment) {
+    /// `presumed` replaces a longer baseline until the first probes have returned.
+    pub(super) fn judge(&mut self, tolerance: Duration, presumed: Option<Duration>, resumed: Moment, now: Moment) {
         if !self.is_probing || self.lateness == Lateness::Stalled {
             return;
         }
-        let expected = 2 * self.baseline().unwrap_or(UNKNOWN_BASELINE);
+        let mut baseline = self.baseline().unwrap_or(UNKNOWN_BASELINE);
+        if let Some(presumed) = presumed
+            && !self.is_measured()
+        {
+            baseline = baseline.min(presumed);
+        }
+        let expected = 2 * baseline;
         let late = now.since(self.probed.max(resumed)).saturating_sub(expected);
         if late >= tolerance {
             self.lateness = Lateness::Stalled;
@@ -153,6 +160,10 @@ impl ProbedPeer {
     /// The shortest recent round trip; `None` before the first reply.
     pub(super) fn baseline(&self) -> Option<Duration> {
         self.baselines.map(|(current, previous)| current.min(previous))
+    }
+
+    pub(super) fn is_measured(&self) -> bool {
+        self.replies >= FIRST_PROBES
     }
 
     pub(super) fn has_just_replied(&self, now: Moment) -> bool {

@@ -350,3 +350,27 @@ fn suspicions_make_no_stall_of_the_usual_jitter_or_of_the_lag_of_either_node() {
     assert_eq!([stall_ms(3, 0, 12, 0), stall_ms(3, 0, 20, 0)], [24, 30]);
     assert_eq!([stall_ms(3, 0, 0, 12), stall_ms(3, 0, 0, 20)], [24, 30]);
 }
+
+#[test]
+fn a_new_link_stalls_before_its_baseline_is_known_if_two_peers_suspect_its_node() {
+    let rank_after_100_ms = |accusers: usize| {
+        let at = |millis: u64| Moment::from_micros(millis * 1000);
+        let mut monitor = Monitor::new(id(A), Duration::from_millis(60));
+        let mut members = BTreeMap::from_iter([A, C, C + 1].map(|index| (id(index), Some(IncarnationId(1)))));
+        monitor.set_members(&members);
+        for sent in [800, 900, 1000] {
+            for peer in monitor.tick(Delays::default(), at(sent)) {
+                monitor.on_reply(peer, Some(Monitor::new(peer, Duration::ZERO).report(at(sent))), at(sent + 2));
+            }
+        }
+        members.insert(id(B), Some(IncarnationId(1)));
+        monitor.set_members(&members);
+        assert!(monitor.tick(Delays::default(), at(1100)).contains(&id(B)));
+        for accuser in (C..).take(accusers) {
+            monitor.on_probe(Probe { node: id(accuser), avoids: vec![id(B)], ..monitor.report(at(1100)) }, at(1100));
+        }
+        monitor.tick(Delays::default(), at(1200));
+        monitor.ranking(at(1200)).rank(id(B))
+    };
+    assert_eq!([0, 1, 2].map(rank_after_100_ms), [Rank::Healthy, Rank::Healthy, Rank::Silent]);
+}
