@@ -21,6 +21,8 @@ impl RequestError {
             Watch::KIND => is_of_watches(self) || self.ends(kind),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
             Query::KIND => is_of_queries(self) || self.ends(Get::KIND),
+            // A prefix in a partitioned bucket is read by a query.
+            Scan::KIND => self.ends(kind) || self.ends(Get::KIND),
             Transact::KIND => is_of_transactions(self) || self.ends(Put::KIND) && !is_of_single_keys(self),
             GetSnapshot::KIND => is_of_snapshots(self) || self.ends(Get::KIND),
             _ => self.ends(kind),
@@ -113,9 +115,9 @@ fn is_of_transactions(error: &RequestError) -> bool {
 fn is_of_single_keys(error: &RequestError) -> bool {
     use RequestError::{
         BadContext, BadQuorum, BatchTooLong, BoundExceeded, ConditionFailed, ContextRequired, CounterOverflow,
-        IncrementInDoubt, NotAnInteger, Outranked, RetryTooLate, SetFull, TooManySiblings, WrongStamp, WrongType,
+        IncrementInDoubt, NotAnInteger, Outranked, SetFull, TooManySiblings, WrongStamp, WrongType,
     };
-    matches!(error, ConditionFailed { .. } | BoundExceeded { .. } | NotAnInteger | RetryTooLate | WrongStamp { .. })
+    matches!(error, ConditionFailed { .. } | BoundExceeded { .. } | NotAnInteger | WrongStamp { .. })
         || matches!(error, BadContext(_) | BadQuorum { .. } | BatchTooLong { .. } | ContextRequired | WrongType { .. })
         || matches!(error, CounterOverflow { .. } | IncrementInDoubt | Outranked { .. })
         || matches!(error, SetFull { .. } | TooManySiblings { .. })
