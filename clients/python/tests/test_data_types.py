@@ -128,7 +128,7 @@ def test_a_remove_reads_once_and_repeats_only_its_delete(fake: Fake, connect: Co
     node = fake(found(b"x", context=b"adds"), hang_up, stored)
     connect(node.endpoint).bucket("b").set("k").remove(b"x", w=3, strict=True)
     get, delete, retry = node.requests
-    assert get.body[2:] == [b"", [0, 0, 0, 0, 0, False, True, False], {"Elements": [b"x"]}]
+    assert get.body[2:] == [b"", [0, 3, 0, 0, 0, False, True, False], {"Elements": [b"x"]}]
     assert (delete.kind, delete.body[2]) == (messages.DELETE, b"adds")
     assert delete.body[4] == [0, 3, 0, 0, 0, False, True, False]
     assert (delete.flags, retry.flags, retry.body) == (frames.REQUEST, frames.REPEATED, delete.body)

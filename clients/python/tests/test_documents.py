@@ -118,6 +118,18 @@ def test_the_readme_of_the_project(reader: Reader) -> None:
     reader.follow(section(text, "Siblings, a lock and a watch"))
 
 
+def test_each_dynamodb_table_of_the_documents_has_a_name_of_its_own() -> None:
+    """The other tests share a cluster, and so find a clash of two buckets, but create no table."""
+    guides = ("DATA_TYPES", "DYNAMODB", "GUIDE", "HTTP", "LINEARIZABLE", "WATCH")
+    pages = [ROOT / "README.md", PACKAGE / "README.md"]
+    pages += [ROOT / "docs" / f"{guide}.md" for guide in guides]
+    text = "".join(page.read_text() for page in pages)
+    tables = re.findall(r"create-table --table-name ([\w.-]+)", text)
+    buckets = re.findall(r'(?:create_bucket\("|bucket create )([\w.-]+)', text)
+    assert tables
+    assert [table for table in tables if [*tables, *buckets].count(table) > 1] == []
+
+
 def test_the_readme_of_the_client(
     reader: Reader, secure_node: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

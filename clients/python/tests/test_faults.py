@@ -156,7 +156,45 @@ def test_requests_pass_a_frozen_node(connect: Connect, cluster: LocalCluster, ke
         assert bucket.get(key).values == [6]
 
 
-def test_a_listing_fails_rather_than_miss_keys(cluster: LocalCluster) -> None:
+@pytest.fixture(scope="module")
+def survivor(cluster: LocalCluster) -> str:
+    """The endpoint of the only node that is left, which has the bucket of sets `tags`.
+
+    The other nodes stay down, so the tests with this fixture are the last of the module.
+    """
+    cluster.create_bucket("tags", "--type=set")
+    cluster.kill(2)
+    cluster.kill(3)
+    return cluster.endpoints[0]
+
+
+def test_one_node_of_three_takes_writes_with_w_1(survivor: str) -> None:
+    def lacks_a_quorum() -> bool:
+        try:
+            plain.get("alone", timeout=0.5)
+        except cw.Unavailable as error:
+            return error.refusal is not None and error.refusal.name == "OwnersDown"
+        return False
+
+    with cw.Client(survivor, **PATIENT) as client:
+        plain, tags = client.bucket("default"), client.bucket("tags").set("alone")
+        eventually(lacks_a_quorum)
+        assert tags.add(b"red", b"blue", w=1) == 2
+        assert tags.remove(b"red", w=1) == 1
+        assert tags.elements(r=1) == [b"blue"]
+        plain.replace("alone", b"old", w=1)
+        plain.replace("alone", b"new", w=1)
+        assert plain.update("alone", lambda value: (value or b"") + b"er", w=1).value == b"newer"
+        assert plain.delete("alone", w=1).found == 1
+        assert not plain.get("alone", r=1)
+
+
+def test_one_node_of_three_confirms_an_existing_bucket(survivor: str) -> None:
+    with cw.Client(survivor, **PATIENT) as client:
+        client.create_bucket("tags", type="set")
+
+
+def test_a_listing_fails_rather_than_miss_keys(survivor: str) -> None:
     def is_incomplete() -> bool:
         try:
             list(client.bucket("default").keys(timeout=0.5))
@@ -164,9 +202,5 @@ def test_a_listing_fails_rather_than_miss_keys(cluster: LocalCluster) -> None:
             return isinstance(error, cw.IncompleteListing)
         return False
 
-    with cw.Client(cluster.endpoints[0], retries=0) as client:
-        cluster.kill(2)
-        cluster.kill(3)
+    with cw.Client(survivor, retries=0) as client:
         eventually(is_incomplete)
-    cluster.restart(2)
-    cluster.restart(3)

@@ -92,6 +92,15 @@ def test_mistakes_have_their_own_errors(client: cw.Client, key: str) -> None:
         bucket.put(key, "text")  # type: ignore[arg-type]
 
 
+def test_the_port_for_nodes_names_the_port_for_clients(
+    connect: Connect, cartwheel_cluster: LocalCluster
+) -> None:
+    endpoint = cartwheel_cluster.endpoints[0]
+    host, _, port = endpoint.rpartition(":")
+    with pytest.raises(cw.Error, match=f"port is for nodes.*{endpoint}"):
+        connect(f"{host}:{int(port) + 1}", retries=0).bucket("default").get("k")
+
+
 def test_a_write_with_a_request_id_is_applied_once(client: cw.Client, key: str) -> None:
     bucket = client.bucket("default")
     for _ in range(4):

@@ -1,17 +1,18 @@
 """The operations that read and then write, and the creation of buckets."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
-from fake_node import FakeNode, Received, found, hang_up, refuse, stored
+from fake_node import Action, FakeNode, Received, found, hang_up, refuse, reply, stored
 from support import PATIENT, Connect, eventually
 
 import cartwheel_client as cw
-from cartwheel_client._core.messages import DELETE, GET, PUT
+from cartwheel_client._core.messages import BUCKET_LIST, DELETE, GET, PUT
 from cartwheel_client.testing import LocalCluster
 
 Fake = Callable[..., FakeNode]
@@ -169,6 +170,35 @@ def test_a_bucket_has_the_defaults_of_the_command_line(
     cartwheel_cluster.create_bucket(name, *(f"--{key}={value}" for key, value in policy.items()))
     with pytest.raises(cw.BucketExists):
         cartwheel.create_bucket(name, ordered=True)
+
+
+def test_bucket_exists_names_the_settings_that_differ(
+    connect: Connect, cartwheel_cluster: LocalCluster
+) -> None:
+    cartwheel_cluster.create_bucket("differing", "--ttl=30m", "--keyspace=own", "-w", "3")
+    client = connect(cartwheel_cluster.endpoints)
+    with pytest.raises(cw.BucketExists) as exists:
+        client.create_bucket("differing", type="set", keyspace="own", w="all", partitioned=True)
+    assert set(re.findall(r"(\w+) is (\w+), requested (\w+)", str(exists.value))) == {
+        ("type", "bytes", "set"),
+        ("siblings_max", "100", "1000"),
+        ("ttl", "1800s", "never"),
+        ("partitioned", "False", "True"),
+    }
+
+
+@pytest.mark.parametrize(
+    "listing",
+    [hang_up, reply([]), reply([7]), refuse("NotAllowed", "Forbidden")],
+    ids=["lost", "without the bucket", "malformed", "refused"],
+)
+def test_bucket_exists_is_raised_even_without_the_list_of_buckets(
+    connect: Connect, fake: Fake, listing: Action
+) -> None:
+    node = fake(refuse("Conflict", "BucketExists", "b"), listing)
+    with pytest.raises(cw.BucketExists):
+        connect(node.endpoint).create_bucket("b")
+    assert node.requests[-1].kind == BUCKET_LIST
 
 
 def test_a_new_set_holds_1000_elements(cartwheel: cw.Client) -> None:

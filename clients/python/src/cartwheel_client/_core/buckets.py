@@ -1,19 +1,86 @@
 """The creation of a bucket."""
 
+import contextlib
+import functools
 import secrets
 from collections.abc import Mapping
 from typing import Any
 
+from ..errors import BucketExists, Error
 from ..options import BucketOptions
 from . import durations, messages
+from .attempts import Attempts
 from .exchange import Exchange, Request
 from .steps import Steps
 
+# The fields of a policy that a request or a reply may leave out.
+_OPTIONAL_FIELDS: dict[str, Any] = {
+    "quota_bytes": 0,
+    "rate_limit": 0,
+    "redis_database": None,
+    "redis_atomicity": "transaction",
+    "keyspace": None,
+    "partitioned": False,
+}
+# Buckets share the keyspaces with lower numbers.
+_OWN_KEYSPACE_MIN = 16
+
 
 def create(exchange: Exchange, name: str, options: Mapping[str, Any]) -> Steps[None]:
-    body = messages.pack({"bucket": _policy(name, options), "request": secrets.randbits(63) + 1})
+    policy, deadline = _policy(name, options), exchange.deadline(None)
+    body = messages.pack({"bucket": policy, "request": secrets.randbits(63) + 1})
     request = Request(messages.BUCKET_CREATE, lambda: body, lambda _: None)
-    return exchange.ask(request, exchange.attempts(request.kind, exchange.deadline(None)))
+    try:
+        yield from exchange.ask(request, exchange.attempts(request.kind, deadline))
+    except BucketExists as error:
+        yield from _add_differences(exchange, error, policy, deadline)
+        raise
+
+
+def _add_differences(
+    exchange: Exchange, error: BucketExists, wanted: dict[str, Any], deadline: float
+) -> Steps[None]:
+    """Best effort: the node's error has only the bucket's name, and the list may fail."""
+    decode = functools.partial(_differences, wanted)
+    request = Request(messages.BUCKET_LIST, lambda: messages.pack({}), decode)
+    with contextlib.suppress(Error):
+        if differences := (yield from exchange.ask(request, Attempts(deadline, retries=1))):
+            error.args = (f"{error}: {'; '.join(differences)}",)
+
+
+def _differences(wanted: dict[str, Any], listed: Any) -> list[str]:
+    """The settings in which the bucket of that name in a reply to `BucketList` differs."""
+    named = [one["bucket"] for one in listed if one["bucket"]["name"] == wanted["name"]]
+    if not named:
+        return []
+    existing, requested = _settings(named[0]), _settings(wanted)
+    if requested["keyspace"] == "own" and (named[0].get("keyspace") or 0) >= _OWN_KEYSPACE_MIN:
+        existing["keyspace"] = "own"
+    table = ["it is a DynamoDB table"] if named[0].get("table") else []
+    return table + [
+        f"{name} is {existing[name]}, requested {value}"
+        for name, value in requested.items()
+        if existing[name] != value
+    ]
+
+
+def _settings(policy: dict[str, Any]) -> dict[str, object]:
+    """A policy by the names of `BucketOptions`, with one spelling for each value."""
+    settings, n = _OPTIONAL_FIELDS | policy, policy["n"]
+    del settings["id"]
+    for name in ("r", "w"):
+        settings[name] = {"one": 1, "quorum": n // 2 + 1, "all": n}.get(policy[name], policy[name])
+    settings["keyspace"] = {0: "own", n: None}.get(settings["keyspace"], settings["keyspace"])
+    settings["type"] = settings.pop("value_type")
+    settings["ttl"] = _duration(settings.pop("ttl_ms")) or "never"
+    settings["feed_retention"] = _duration(settings.pop("feed_retention_ms"))
+    return settings
+
+
+def _duration(ms: int) -> str | None:
+    if ms == 0:
+        return None
+    return f"{ms}ms" if ms % 1000 else f"{ms // 1000}s"
 
 
 def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:

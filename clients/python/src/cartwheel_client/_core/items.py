@@ -33,6 +33,17 @@ def quorums(options: Mapping[str, Any], allowed: frozenset[str]) -> Quorums:
     return (*levels, False, bool(options.get("strict")), bool(options.get("notfound_ok")))
 
 
+def for_reading(levels: Quorums) -> Quorums:
+    """The options without w, pw and dw, which would let a node lower the r of a get to w."""
+    r, _, pr, _, _, *flags = levels
+    return (r, 0, pr, 0, 0, *flags)
+
+
+def read_level(levels: Quorums) -> int | str:
+    """The caller's level for a get: r, or else the w of the write that follows; 0 for none."""
+    return levels[0] or levels[1]
+
+
 def _level(name: str, level: object) -> int | str:
     if type(level) is int and 0 <= level <= 255:
         return level
@@ -56,12 +67,12 @@ def as_bytes(what: str, value: object) -> bytes:
 class Read:
     """A get in a batch."""
 
-    __slots__ = ("_fields", "size")
+    __slots__ = ("_fields", "level", "size")
     is_repeat = False
 
     def __init__(self, bucket: str, key: bytes, options: Quorums) -> None:
         self._fields = (bucket, key, b"", options, None)
-        self.size = len(key)
+        self.level, self.size = read_level(options), len(key)
 
     def fields(self) -> tuple[Any, ...]:
         return self._fields
@@ -92,6 +103,8 @@ class Write:
         self._is_stamped = False
         self._issued: tuple[int, bool] | None = None
         self._restamps = 0
+        self.level = options[1]
+        """The caller's w; 0 for the bucket's."""
         self.is_repeat = request_id is not None
         """A caller that names the write may have sent it before."""
         self.size = len(key) + len(value or b"") + len(context) + sum(map(len, self._texts()))

@@ -169,6 +169,8 @@ def item_failure(failure: Any) -> tuple[str, int]:
 _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
     "BoundExceeded": {0: lambda field: expect(int, field)},
     "Overloaded": {0: lambda field: expect(int, field)},
+    "OwnersDown": {0: lambda field: expect(int, field)},
+    "QuorumUnreachable": {0: lambda field: expect(int, field)},
     "RateLimited": {2: lambda field: expect(int, field)},
     "WrongStamp": {0: lambda field: expect(int, field), 1: lambda field: expect(int, field)},
     "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},

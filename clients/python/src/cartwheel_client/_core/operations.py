@@ -30,6 +30,7 @@ from .items import (
     as_bytes,
     key_bytes,
     quorums,
+    read_level,
 )
 from .steps import Steps
 from .terms import DELETE_OPTIONS, EXPIRING_OPTIONS, PLAIN, PUT_OPTIONS, Operation, Terms, terms
@@ -78,9 +79,8 @@ class Operations(Generic[T]):
     def remove(self, key: Key, elements: Iterable[T], options: Options) -> Steps[int]:
         """Reads the elements' adds once, so that no retry of the delete takes a later add."""
         levels, deadline = quorums(options, WRITE_OPTIONS), self.deadline(options)
-        read_levels = quorums({"strict": options.get("strict")}, READ_OPTIONS)
         key, part = key_bytes(key), {"Elements": self._elements(elements)}
-        stored, context, *_ = yield from self.fetch(key, read_levels, deadline, part)
+        stored, context, *_ = yield from self.fetch(key, levels, deadline, part)
         if stored:
             yield from self.erase(key, context, levels, PLAIN, deadline)
         return len(stored)
@@ -126,7 +126,8 @@ class Operations(Generic[T]):
         self, key: bytes, levels: Quorums, deadline: float, part: Part = None, context: bytes = b""
     ) -> Steps[messages.Got]:
         body = messages.pack((self._name, key, as_bytes("a context", context), levels, part))
-        return self._ask(Request(messages.GET, lambda: body, messages.got), key, deadline)
+        request = Request(messages.GET, lambda: body, messages.got)
+        return self._ask(request, key, deadline, level=read_level(levels))
 
     def write(
         self,
@@ -276,11 +277,17 @@ class Operations(Generic[T]):
 
         request = Request(kind, lambda: messages.pack(write.fields()), observe_and_decode)
         request.restamp, request.turn = write.restamp, turn
-        return self._ask(request, write.key, deadline, write.is_repeat)
+        return self._ask(request, write.key, deadline, write.is_repeat, write.level)
 
     def _ask(
-        self, request: Request[R], key: bytes | None, deadline: float, is_repeat: bool = False
+        self,
+        request: Request[R],
+        key: bytes | None,
+        deadline: float,
+        is_repeat: bool = False,
+        level: int | str | None = None,
     ) -> Steps[R]:
+        """`level` is the caller's r or w, if the request has such an option."""
         yield from self._follower.refresh(deadline)
         if key is not None:
             request.owners = self._follower.owners(self._name, key)
@@ -290,6 +297,10 @@ class Operations(Generic[T]):
             return (yield from self._exchange.ask(request, attempts))
         except Conflict as conflict:
             self._add_details(conflict)
+            raise
+        except Error as error:
+            if level is not None:
+                refusals.advise_lower_level(error, level)
             raise
 
     def _batch(
@@ -303,6 +314,9 @@ class Operations(Generic[T]):
         deadline = self.deadline(options)
         yield from self._follower.refresh(deadline)
         replies = yield from batch.ask(self._exchange, kind, items, decode, deadline)
+        for item, reply in zip(items, replies, strict=True):
+            if isinstance(reply, Error):
+                refusals.advise_lower_level(reply, item.level)
         outcomes = [self._outcome(reply, result) for reply in replies]
         results = [outcome for outcome in outcomes if not isinstance(outcome, Error)]
         if len(results) < len(outcomes):

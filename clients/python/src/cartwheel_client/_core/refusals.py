@@ -58,6 +58,12 @@ _BY_ITEM_FAILURE: dict[str, type[errors.Conflict]] = {
 
 _NEVER_RETRIED = ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt", "RetryTooLate")
 
+_MISSING_QUORUM = ("OwnersDown", "QuorumUnreachable")
+_LOWER_LEVEL = (
+    "a lower consistency level, such as w=1 or r=1, needs fewer owners, "
+    "unless the bucket is linearizable"
+)
+
 
 def failure(refusal: Refusal) -> Failure:
     error = _BY_NAME.get(refusal.name) or _BY_KIND.get(refusal.kind, Error)
@@ -74,6 +80,15 @@ def add_failure(error: errors.TransactionFailed) -> None:
     elif isinstance(cause, errors.BoundExceeded):
         cause.total = number
     error.failure, cause.attempts, cause.refusal = cause, error.attempts, error.refusal
+
+
+def advise_lower_level(error: Error, level: int | str) -> None:
+    """Adds advice to the error of a request at `level` that has missed a quorum of several."""
+    if level == 1 or not isinstance(error, errors.Unavailable | errors.OutcomeUnknown):
+        return
+    refused = (attempt.refusal for attempt in error.attempts if attempt.refusal)
+    if any(one.name in _MISSING_QUORUM and one.details[0] > 1 for one in refused):
+        error.args = (f"{error}; {_LOWER_LEVEL}",)
 
 
 def leaves_outcome_open(refusal: Refusal) -> bool:

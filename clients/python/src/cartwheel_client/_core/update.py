@@ -2,6 +2,10 @@
 
 They start over only after a `Conflict`, which guarantees that nothing was written: a write in doubt
 raises `OutcomeUnknown`, so no change is applied twice.
+
+The read before an unconditional write carries the write's w, pw and dw, so that the read succeeds
+wherever the write would. The read before a conditional write keeps its r, since the result of the
+call says what the key holds.
 """
 
 import dataclasses
@@ -14,7 +18,7 @@ from ..options import ReadWriteOptions, Ttl, UpdateOptions
 from ..values import Deleted, Key, PutItem, Updated, Written
 from . import refusals
 from .health import jitter
-from .items import key_bytes, quorums
+from .items import Quorums, for_reading, key_bytes, quorums
 from .messages import Got
 from .operations import Operations, Options
 from .steps import Sleep, Steps
@@ -71,8 +75,9 @@ def delete(
         raise ValueError("`request_id` needs a context: a repeat would read, and delete, anew")
     key, levels = key_bytes(key), quorums(options, DELETE_OPTIONS)
     own, rounds = terms(options), Rounds(bucket.deadline(options))
+    reading = levels if own.condition is None else for_reading(levels)
     while True:
-        stored, context, _, version = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
+        stored, context, _, version = yield from bucket.fetch(key, reading, rounds.deadline, "Head")
         if not stored:
             return Deleted(context, 0, version=version)
         try:
@@ -89,7 +94,7 @@ def expire(bucket: Operations[T], key: Key, ttl: Ttl, options: Options) -> Steps
     key, levels = key_bytes(key), quorums(strict, ReadWriteOptions.__optional_keys__)
     own, rounds = terms({"ttl": ttl, "if_unchanged": True}), Rounds(bucket.deadline(options))
     while True:
-        got = yield from bucket.fetch(key, levels, rounds.deadline)
+        got = yield from bucket.fetch(key, for_reading(levels), rounds.deadline)
         if not got[0]:
             return False
         if len(got[0]) > 1:
@@ -118,7 +123,8 @@ class Update(Generic[T]):
         self._rounds = Rounds(bucket.deadline(options))
 
     def run(self, change: Callable[[T | None], T], is_conditional: bool) -> Steps[Updated[T]]:
-        got = yield from self._read()
+        reading = for_reading(self._levels) if is_conditional else self._levels
+        got = yield from self._read(reading)
         while True:
             value = change(self._merged(got) if got[0] else None)
             condition = ("Unchanged" if got[0] else "Absent") if is_conditional else None
@@ -131,15 +137,13 @@ class Update(Generic[T]):
             except ConditionFailed as error:
                 # Another client has written the key since the read.
                 yield from self._rounds.start_over(error)
-                got = yield from self._read()
+                got = yield from self._read(reading)
 
-    def _read(self) -> Steps[Got]:
+    def _read(self, levels: Quorums) -> Steps[Got]:
         """Reads the whole record, after merging parts of it if it is too large for one reply."""
         while True:
             try:
-                return (
-                    yield from self._bucket.fetch(self._key, self._levels, self._rounds.deadline)
-                )
+                return (yield from self._bucket.fetch(self._key, levels, self._rounds.deadline))
             except RecordTooLarge as error:
                 yield from self._rounds.start_over(error)
                 if not error.values:
