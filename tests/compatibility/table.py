@@ -117,6 +117,15 @@ def wait_for_index(dynamodb):
     eventually(lambda: dynamodb.scan(TableName=NAME, IndexName="by-color")["Count"] == len(ITEMS))
 
 
+def turn_on_time_to_live(client, dynamodb):
+    """A restore has turned it off."""
+    assert dynamodb.describe_time_to_live(TableName=NAME)["TimeToLiveDescription"]["TimeToLiveStatus"] == "DISABLED"
+    specification = {"AttributeName": "expires", "Enabled": True}
+    dynamodb.update_time_to_live(TableName=NAME, TimeToLiveSpecification=specification)
+    bucket = client.bucket(NAME)
+    eventually(lambda: any(bucket.get(key).siblings[0].expires_at for key in list(bucket.keys())))
+
+
 def check_definition(dynamodb):
     table = dynamodb.describe_table(TableName=NAME)["Table"]
     assert table["KeySchema"] == KEY_SCHEMA

@@ -51,12 +51,13 @@ def check_keys(node):
             contents_v2.check(client, redis)
 
 
-def check_script_and_table(node, release, index_may_lag):
+def check_script_and_table(node, release, is_restored):
     """Signs with the old access key, which a restore keeps since both clusters have the same secret."""
     access_key = (release / "access-key").read_text()
     with node.client() as client, node.redis() as redis, node.dynamodb(access_key) as dynamodb:
         contents_v2.check_script(redis)
-        if index_may_lag:
+        if is_restored:
+            table.turn_on_time_to_live(client, dynamodb)
             table.wait_for_index(dynamodb)
         table.check(client, dynamodb)
 
@@ -74,7 +75,7 @@ def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release,
         check_keys(node)
         check_users(node)
         if version >= 2:
-            check_script_and_table(node, release, index_may_lag=False)
+            check_script_and_table(node, release, is_restored=False)
         client.bucket("carts").put("siblings", b"merged", context=(release / "context").read_bytes())
         assert client.bucket("carts").get("siblings").values == [b"merged"]
 
@@ -114,7 +115,7 @@ def test_the_backup_is_restored(release, version, empty_node, source):
     check_keys(empty_node)
     check_users(empty_node)
     if version >= 2:
-        check_script_and_table(empty_node, release, index_may_lag=True)
+        check_script_and_table(empty_node, release, is_restored=True)
 
 
 def test_the_exports_are_imported(release, version, empty_node):

@@ -73,6 +73,12 @@ def client(cluster):
 
 
 @pytest.fixture
+def run(cluster):
+    """Runs a command at the node of `client`, which therefore knows its effect."""
+    return lambda *words: cluster.run(*map(str, words), f"--endpoint={cluster.endpoints[0]}", "--timeout=30s")
+
+
+@pytest.fixture
 def table(client):
     from sdk import create_table
 

@@ -10,6 +10,11 @@ from botocore.exceptions import ClientError
 
 ONE_ATTEMPT = Config(retries={"total_max_attempts": 1})
 SMALL_CLUSTER = {"listen.drain_ms": 0, "ring.partitions": 16}
+PLAIN_TABLE = {
+    "BillingMode": "PAY_PER_REQUEST",
+    "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+}
 
 
 def url_of(cluster, node=1):
@@ -41,6 +46,13 @@ def create_table(client, name=None, **options):
         GlobalSecondaryIndexes=[index],
         **options,
     )
+    return name
+
+
+def create_plain_table(client):
+    """Returns the name of a table with the key `id`, and no index."""
+    name = new_name()
+    client.create_table(TableName=name, **PLAIN_TABLE)
     return name
 
 

@@ -237,6 +237,31 @@ def test_a_signature_is_valid_for_15_minutes(node, connection, admin, admin_key,
     assert scan(admin, orders) == [item(-14)]
 
 
+class SignerWithDate(SigV4Auth):
+    def __init__(self, key, date_format):
+        super().__init__(key, "dynamodb", "eu-north-1")
+        self.date_format = date_format
+
+    def _set_necessary_date_headers(self, request):
+        date = datetime.strptime(request.context["timestamp"], "%Y%m%dT%H%M%SZ")
+        request.headers["Date"] = date.strftime(self.date_format)
+
+
+@pytest.mark.parametrize("date_format", ["%Y%m%dT%H%M%SZ", "%a, %d %b %Y %H:%M:%S GMT"], ids=["iso", "http"])
+def test_a_signature_may_have_its_time_in_the_header_date(
+    node, connection, admin, admin_key, orders, monkeypatch, date_format
+):
+    for minutes, error in ((0, None), (-16, "InvalidSignatureException")):
+        date = datetime.now(timezone.utc) + timedelta(minutes=minutes)
+        request = put_request(node.url, orders, item(minutes))
+        with monkeypatch.context() as patch:
+            patch.setattr("botocore.auth.get_current_datetime", lambda date=date: date)
+            SignerWithDate(admin_key, date_format).add_auth(request)
+        assert "X-Amz-Date" not in request.headers
+        assert send(connection, request) == error
+    assert scan(admin, orders) == [item(0)]
+
+
 def test_a_deleted_key_is_refused_on_an_open_connection(node, connection, admin, orders):
     user = node.add_user({orders: "write"})
     old = node.add_key(user)

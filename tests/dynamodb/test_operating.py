@@ -1,6 +1,8 @@
 """A table as a bucket: the commands, limits and metrics of an operator."""
 
+import base64
 import gzip
+import hashlib
 import json
 import re
 import time
@@ -15,12 +17,6 @@ from sdk import ONE_ATTEMPT, by_id, connect, create_table, error_of, get, item, 
 from wire import eventually
 
 ITEMS = [item(number, color="red", total=number) for number in range(6)]
-
-
-@pytest.fixture
-def run(cluster):
-    """Runs a command at the node of `client`, which therefore knows its effect."""
-    return lambda *words: cluster.run(*map(str, words), f"--endpoint={cluster.endpoints[0]}", "--timeout=30s")
 
 
 def lines_of(items):
@@ -46,14 +42,96 @@ def test_an_import_brings_back_what_was_exported_before_a_truncation(run, client
     eventually(lambda: query_index(client, table, "red") == [*ITEMS, binary])
 
 
+def test_an_export_to_a_gz_file_is_compressed_and_can_be_imported(run, client, table, tmp_path):
+    file = tmp_path / "orders.json.gz"
+    put(client, table, *ITEMS)
+    run("export", table, file)
+    assert by_id(json.loads(line)["Item"] for line in gzip.decompress(file.read_bytes()).splitlines()) == ITEMS
+    run("bucket", "truncate", table, "--yes")
+    run("import", table, file)
+    assert scan(client, table) == ITEMS
+
+
+def test_an_uncompressed_gz_file_of_an_earlier_release_can_be_imported(run, client, table, tmp_path):
+    file = tmp_path / "orders.json.gz"
+    file.write_text(lines_of(ITEMS))
+    run("import", table, file)
+    assert scan(client, table) == ITEMS
+
+
+def write_export_of_aws(directory, **last_entry):
+    """The format of "DynamoDB table export output format" in the developer guide. Returns the last data file."""
+    prefix = "shop/AWSDynamoDB/01767312000000-1a2b3c4d"
+    (directory / "data").mkdir()
+    entries = []
+    for name, items in (("first", ITEMS[:2]), ("empty", []), ("last", ITEMS[2:])):
+        file = directory / f"data/{name}.json.gz"
+        file.write_bytes(gzip.compress(lines_of(items).encode()))
+        checksum = base64.b64encode(hashlib.md5(file.read_bytes()).digest()).decode()
+        key = f"{prefix}/data/{file.name}"
+        entries.append({"itemCount": len(items), "md5Checksum": checksum, "etag": "0-1", "dataFileS3Key": key})
+    entries[-1] |= last_entry
+    summary = {
+        "version": "2020-06-30",
+        "s3Prefix": "shop",
+        "s3SseKmsKeyId": None,
+        "manifestFilesS3Key": f"{prefix}/manifest-files.json",
+        "itemCount": sum(entry["itemCount"] for entry in entries),
+        "outputFormat": "DYNAMODB_JSON",
+    }
+    (directory / "manifest-summary.json").write_text(json.dumps(summary))
+    (directory / "manifest-files.json").write_text("".join(json.dumps(entry) + "\n" for entry in entries))
+    (directory / "_started").touch()
+    return file
+
+
 def test_an_import_reads_a_directory_in_the_layout_of_an_export_of_aws(run, client, table, tmp_path):
-    (tmp_path / "data").mkdir()
-    (tmp_path / "manifest-summary.json").write_text('{"itemCount": 6}')
-    for name, items in (("a", ITEMS[:2]), ("b", []), ("c", ITEMS[2:])):
-        (tmp_path / f"data/{name}.json.gz").write_bytes(gzip.compress(lines_of(items).encode()))
+    write_export_of_aws(tmp_path)
     run("import", table, tmp_path)
     assert scan(client, table) == ITEMS
     eventually(lambda: query_index(client, table, "red") == ITEMS)
+
+
+def test_an_import_reads_a_directory_without_manifests(run, client, table, tmp_path):
+    write_export_of_aws(tmp_path)
+    for manifest in tmp_path.glob("manifest-*"):
+        manifest.unlink()
+    run("import", table, tmp_path)
+    assert scan(client, table) == ITEMS
+
+
+@pytest.mark.parametrize("name", ["last.json.gz", "empty.json.gz", "manifest-files.json"])
+def test_the_import_of_an_export_that_lacks_a_file_names_it_and_writes_nothing(run, client, table, tmp_path, name):
+    write_export_of_aws(tmp_path)
+    next(tmp_path.rglob(name)).unlink()
+    with pytest.raises(RuntimeError, match=name):
+        run("import", table, tmp_path)
+    assert scan(client, table) == []
+
+
+def test_the_import_of_an_export_with_a_wrong_checksum_names_the_file_and_writes_nothing(run, client, table, tmp_path):
+    file = write_export_of_aws(tmp_path)
+    file.write_bytes(gzip.compress(lines_of(ITEMS[2:]).replace("red", "tan").encode()))
+    with pytest.raises(RuntimeError, match=file.name):
+        run("import", table, tmp_path)
+    assert scan(client, table) == []
+
+
+def test_the_import_of_an_export_in_the_format_ion_is_refused(run, table, tmp_path):
+    write_export_of_aws(tmp_path)
+    for file in list(tmp_path.rglob("*.json.gz")):
+        file.rename(file.with_name(file.name.replace(".json.", ".ion.")))
+    manifest = tmp_path / "manifest-files.json"
+    manifest.write_text(manifest.read_text().replace(".json.gz", ".ion.gz"))
+    with pytest.raises(RuntimeError, match=r"DynamoDB\s+JSON"):
+        run("import", table, tmp_path)
+
+
+@pytest.mark.parametrize("count", [3, 5])
+def test_the_import_of_an_export_with_a_wrong_item_count_names_the_file(run, table, tmp_path, count):
+    file = write_export_of_aws(tmp_path, itemCount=count)
+    with pytest.raises(RuntimeError, match=file.name):
+        run("import", table, tmp_path)
 
 
 def test_an_import_names_each_bad_line_and_takes_the_others(run, client, table, tmp_path):
@@ -90,6 +168,16 @@ def test_deletion_protection_also_holds_against_the_command_line(run, client):
     eventually(lambda: table not in run("bucket", "list", "-o", "json"))
 
 
+def check_a_batch_fails_only_if_it_has_written_nothing(client, full):
+    other = create_table(client)
+    puts = [{"PutRequest": {"Item": item("new")}}]
+    with refused("LimitExceededException", "quota"):
+        client.batch_write_item(RequestItems={full: puts})
+    assert client.batch_write_item(RequestItems={full: puts, other: puts})["UnprocessedItems"] == {full: puts}
+    assert get(client, other, "new") == item("new")
+    client.delete_table(TableName=other)
+
+
 def test_a_table_over_its_quota_refuses_new_items_and_serves_reads_and_deletes(run, cluster, table):
     client = connect(url_of(cluster), config=ONE_ATTEMPT)
     put(client, table, item("small"), *[item(number, text="x" * 2000) for number in range(10)])
@@ -104,6 +192,7 @@ def test_a_table_over_its_quota_refuses_new_items_and_serves_reads_and_deletes(r
     assert error == "LimitExceededException"
     with refused("LimitExceededException", "quota"):
         client.transact_write_items(TransactItems=[{"Put": {"TableName": table, "Item": item("new")}}])
+    check_a_batch_fails_only_if_it_has_written_nothing(client, table)
     assert get(client, table, "new") is None
     assert client.delete_item(TableName=table, Key=item("small"), ReturnValues="ALL_OLD")["Attributes"] == item("small")
     run("bucket", "update", table, "--quota=none")

@@ -1,12 +1,16 @@
 """boto3 with its default retries, behind a proxy that loses replies."""
 
+import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
+from cartwheel_client.testing import LocalCluster
 
 from lossy_proxy import LossyProxy
-from sdk import connect, create_table, error_of, get, increment, item, scan, url_of
+from sdk import SMALL_CLUSTER, connect, create_table, error_of, get, increment, item, scan, url_of
+from wire import Connection
 
 WRITERS = 4
 
@@ -88,3 +92,36 @@ def test_without_the_invocation_id_a_conditional_put_fails_on_its_own_first_atte
     proxy = LossyProxy(urls, strips_invocation_id=True)
     errors = write_through(proxy, 40, lambda writer, number: put_if_absent(writer, table, item(number)))
     assert errors.count("ConditionalCheckFailedException") == len(proxy.losses)
+
+
+def increment_as_php(url, table, call, attempt):
+    with closing(Connection(url)) as node:
+        update = increment(table, "a") | {"ReturnValues": "UPDATED_NEW"}
+        return node("UpdateItem", update, {"aws-sdk-invocation-id": call} | attempt)
+
+
+def test_a_retry_with_the_headers_of_the_sdk_for_php_is_applied_once(urls, client, table):
+    for hits in (1, 2):
+        call = uuid.uuid4().hex
+        for retries, url in enumerate(urls):
+            reply = increment_as_php(url, table, call, {"aws-sdk-retry": f"{retries}/{25 * retries}"})
+            assert reply == {"Attributes": {"hits": {"N": str(hits)}}}
+    assert get(client, table, "a") == item("a", hits=2)
+
+
+def test_a_retry_of_the_sdk_for_php_does_not_run_if_its_first_attempt_is_forgotten(tmp_path):
+    # The second form is that of the SDK's newest retry implementation.
+    retries = {"a": {"aws-sdk-retry": "1/12.5"}, "b": {"amz-sdk-request": "attempt=2; max=3"}}
+    with LocalCluster(tmp_path, nodes=1, settings=SMALL_CLUSTER) as node:
+        url = url_of(node)
+        table = create_table(connect(url))
+        # More writes than an item remembers.
+        calls = [*retries, *map(str, range(260))]
+        for call in calls:
+            increment_as_php(url, table, call, {"aws-sdk-retry": "0/0"})
+        node.stop(1)
+        node.restart(1)
+        for call, attempt in retries.items():
+            assert increment_as_php(url, table, call, attempt).get("error") == "InternalServerError"
+        assert increment_as_php(url, table, "new", {"aws-sdk-retry": "0/0"}).get("error") is None
+        assert get(connect(url), table, "a") == item("a", hits=len(calls) + 1)

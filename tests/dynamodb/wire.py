@@ -32,14 +32,15 @@ class Connection:
         self.replies.close()
         self.socket.close()
 
-    def __call__(self, operation, request):
+    def __call__(self, operation, request, headers=None):
         """The reply, with sorted sets. An error has its name as "error", and its text as "message"."""
         body = encode(request)
         now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+        further = "".join(f"{name}: {value}\r\n" for name, value in (headers or {}).items())
         self.socket.sendall(
             f"POST / HTTP/1.1\r\nHost: {self.host}\r\nContent-Type: application/x-amz-json-1.0\r\n"
             f"Authorization: AWS4-HMAC-SHA256 Credential=test/{now[:8]}/us-east-1/dynamodb/aws4_request, "
-            f"SignedHeaders=host;x-amz-date;x-amz-target, Signature={'0' * 64}\r\nX-Amz-Date: {now}\r\n"
+            f"SignedHeaders=host;x-amz-date;x-amz-target, Signature={'0' * 64}\r\nX-Amz-Date: {now}\r\n{further}"
             f"X-Amz-Target: DynamoDB_20120810.{operation}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
         )
         status = self.replies.readline()

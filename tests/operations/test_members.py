@@ -29,6 +29,8 @@ def test_a_node_joins_and_leaves(site):
     site.create_cluster()
     add_node(site)
     assert_owners(site, {1, 2, 3, 4})
+    # These founders have no seed, and need none: each knows the others.
+    assert "founder_lacks_seed" not in eventually(lambda: site.run("cartwheel health -o json"))
     site.follow(OPERATIONS, "decommission-a-node")
     assert_owners(site, {1, 2, 3})
 

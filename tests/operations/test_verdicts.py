@@ -1,9 +1,13 @@
 """Probes, verdicts and metrics agree with the fate of a client's request."""
 
+import json
 import re
+import ssl
+
+from cartwheel_client.testing import LocalCluster, free_port
 
 from documents import OPERATIONS, blocks
-from machines import eventually
+from machines import HTTP, PATIENCE, PROGRAM, eventually
 
 ADMIN = "--cert admin/client.crt --key admin/client.key"
 
@@ -67,20 +71,81 @@ def test_a_node_in_a_minority_is_ready_unless_it_lacks_the_users(site):
     site.run("cartwheel bucket list --endpoint db-1:7400")
 
 
-def test_a_node_whose_certificate_lacks_its_host_is_not_ready(cluster):
-    def install(host):
-        cluster.run(
-            f"cartwheel cert node 2 {host}; cp node-2/node.crt node-2/node.key {cluster.machine(2)}/etc/cartwheel"
-        )
-        eventually(lambda: cluster.serves_its_certificate(2))
+def install_certificate(site, host):
+    site.run(f"cartwheel cert node 2 {host}; cp node-2/node.crt node-2/node.key {site.machine(2)}/etc/cartwheel")
 
-    install("mistyped.example.com")
+
+def restore_certificate(site):
+    install_certificate(site, "db-2")
+    eventually(lambda: site.serves_its_certificate(2))
+    site.await_health()
+
+
+def test_a_node_that_starts_with_a_certificate_without_its_host_is_not_ready(cluster):
+    cluster.run("ssh db-2 systemctl stop cartwheel")
+    install_certificate(cluster, "mistyped.example.com")
     try:
-        assert_readiness(cluster, 2, 503, "lacks the host")
+        cluster.run("ssh db-2 systemctl start cartwheel")
+        eventually(lambda: assert_readiness(cluster, 2, 503, "lacks the host"))
         eventually(lambda: cluster.run("(cartwheel health || true) | grep 'certificate of node-2 lacks the host'"))
     finally:
-        install("db-2")
+        restore_certificate(cluster)
     assert_readiness(cluster, 2, 200)
+
+
+def test_a_running_node_keeps_its_certificate_if_the_renewed_one_lacks_its_host(cluster):
+    def served():
+        return ssl.get_server_certificate((cluster.host(2), HTTP), timeout=PATIENCE)
+
+    def assert_reported():
+        causes = json.loads(cluster.attempt("cartwheel health -o json").stdout)["causes"]
+        assert {own["kind"] for own in causes if own.get("node") == 2} & {"would_not_start", "certificate_lacks_host"}
+
+    def assert_logged():
+        assert re.search(r" (WARN|ERROR) .*(certificate|TLS)", log.read_text()[logged:])
+
+    cluster.await_health()
+    log = cluster.machine(2) / "log"
+    good, logged = served(), len(log.read_text())
+    install_certificate(cluster, "mistyped.example.com")
+    try:
+        eventually(assert_reported)
+        assert served() == good
+        eventually(assert_logged)
+        assert_readiness(cluster, 2, 200)
+        assert cluster.run("cartwheel get default greeting --endpoint db-2:7400") == "hello"
+    finally:
+        restore_certificate(cluster)
+
+
+def test_the_single_founder_of_a_grown_cluster_is_told_to_set_a_seed(tmp_path, monkeypatch):
+    def notices():
+        try:
+            health = json.loads(nodes.run("health", "-o", "json"))
+        except RuntimeError as error:
+            raise AssertionError("the cluster is not healthy yet") from error
+        return [notice for notice in health["notices"] if notice["kind"] == "founder_lacks_seed"]
+
+    monkeypatch.setenv("CARTWHEEL", str(PROGRAM))
+    settings = {"listen.drain_ms": 0, "ring.partitions": 16, "node.shards": 1, "gossip.round_ms": 100}
+    with LocalCluster(tmp_path, nodes=1, tls=True, settings=settings) as nodes:
+        assert eventually(notices) == []
+
+        second = f"127.0.0.1:{free_port()}"
+        nodes.run("cluster", "add-node", second, f"--dir={tmp_path}")
+        nodes.endpoints.append(second)
+        nodes.restart(2)
+        nodes.run("cluster", "join", "2")
+        nodes.run("cluster", "commit", "--wait")
+        found = eventually(notices)
+        assert len(found) == 1
+        assert "node-1" in found[0]["message"] and "node.seed" in found[0]["message"] + found[0]["advice"]
+
+        nodes.stop(1)
+        config = tmp_path / "node-1/cartwheel.toml"
+        config.write_text(config.read_text().replace("[node]\n", f'[node]\nseed = "{second}"\n'))
+        nodes.restart(1)
+        assert eventually(notices) == []
 
 
 def test_a_stopped_node_that_never_joined_is_not_counted_as_down(cluster):

@@ -1,5 +1,7 @@
 """Commands on several keys, beside other clients and beyond the limits of a transaction."""
 
+import json
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
@@ -7,7 +9,8 @@ import pytest
 import redis
 from cartwheel_client.testing import LocalCluster
 
-from wire import eventually, port_of
+from ports import Target
+from wire import Error, eventually, port_of
 
 NIL, MIB = "$-1", 1 << 20
 TRANSFER = "redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
@@ -15,6 +18,10 @@ TRANSFER = "redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
 
 def pairs(prefix, count, value=1):
     return [word for number in range(count) for word in (f"{prefix}:{number}", value)]
+
+
+def is_over_a_limit(reply, code="ERR"):
+    return isinstance(reply, Error) and reply.code == code and re.search("limit|maximum", reply)
 
 
 def test_contended_transactions_all_commit_and_no_reader_sees_a_part_of_one(connect):
@@ -126,11 +133,124 @@ def test_beyond_a_transaction_a_batch_runs_key_by_key_unless_its_database_is_str
 def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):
     cluster.create_bucket("short", "--linearizable", "--redis-database=21", "--value-len-max=3")
     client = connect(database=21)
-    assert "exceeds" in client("MSET a 1 b long") and client("GET a") == NIL
+    assert is_over_a_limit(client("MSET a 1 b long")) and client("GET a") == NIL
     assert "empty" in client(["MSET", "", 1, "a", 1]) and client("GET a") == NIL
     cluster.run("bucket", "update", "short", "--redis-atomicity=batch")
     assert "for 1 of 2 keys" in client("MSET a 1 b long") and client("GET a") == b"1"
     assert client.pipeline("RENAME a b", "MGET a b") == ["OK", [NIL, b"1"]]
+
+
+@pytest.fixture(scope="module")
+def narrow_database(cluster):
+    cluster.create_bucket("narrow", "--linearizable", "--redis-database=22", "--value-len-max=100")
+    return 22
+
+
+@pytest.fixture(params=["collection size", "value_len_max"])
+def near_limit(request, connect, narrow_database):
+    """A client, a key, a command that adds one to the key's length, and the argument that exceeds a limit."""
+    key = request.node.name
+    if request.param == "collection size":
+        client, command, large = connect(), "RPUSH", bytes(MIB // 2)
+    else:
+        client, command, large = connect(database=narrow_database), "APPEND", bytes(60)
+    assert isinstance(client([command, key, large]), int)
+    return client, key, command, large
+
+
+def sizes(client, *keys):
+    return client.pipeline(*(["MEMORY", "USAGE", key] for key in keys))
+
+
+@pytest.mark.parametrize("keys", ["one key", "two keys"])
+def test_a_multi_that_meets_a_limit_writes_nothing(near_limit, keys):
+    client, key, add, large = near_limit
+    other = key if keys == "one key" else f"{key}:other"
+    before = sizes(client, key, other)
+    reply = client.pipeline("MULTI", [add, other, "a"], [add, key, large], [add, other, "b"], "EXEC")[-1]
+    assert is_over_a_limit(reply, "EXECABORT"), reply
+    assert sizes(client, key, other) == before
+
+
+@pytest.mark.parametrize("call", ["call", "pcall"])
+@pytest.mark.parametrize("keys", ["one key", "two keys"])
+def test_a_script_that_meets_a_limit_writes_nothing(near_limit, keys, call):
+    client, key, add, large = near_limit
+    declared = [key] if keys == "one key" else [key, f"{key}:other"]
+    before = sizes(client, *declared)
+    script = f"redis.call('{add}', KEYS[{len(declared)}], 'a') redis.{call}('{add}', KEYS[1], ARGV[1]) return 1"
+    command = ["EVAL", script, len(declared), *declared, large]
+    reply = client(command)
+    assert sizes(client, *declared) == before
+    assert is_over_a_limit(reply), reply
+    reply = client.pipeline("MULTI", [add, key, "a"], command, "EXEC")[-1]
+    assert is_over_a_limit(reply, "EXECABORT"), reply
+    assert sizes(client, *declared) == before
+
+
+def test_an_mset_that_meets_a_limit_writes_nothing_also_on_one_key_or_in_a_multi(connect, narrow_database):
+    client, long = connect(database=narrow_database), bytes(101)
+    refused = client(["MSET", "twice", 1, "twice", long])
+    assert client("GET twice") == NIL
+    assert is_over_a_limit(refused), refused
+    aborted = client.pipeline("MULTI", "SET first 1", ["MSET", "second", 1, "third", long], "EXEC")[-1]
+    assert is_over_a_limit(aborted, "EXECABORT"), aborted
+    assert client("EXISTS first second third") == 0
+
+
+def test_in_a_pipeline_only_the_command_that_meets_a_limit_fails(near_limit):
+    client, key, add, large = near_limit
+    script = f"redis.call('{add}', KEYS[1], 'a') return redis.call('{add}', KEYS[1], ARGV[1])"
+    for excess in ([add, key, large], ["EVAL", script, 1, key, large]):
+        # After its first call, a script shares a request with its neighbours.
+        for _ in range(2):
+            first, refused, last = client.pipeline([add, key, "a"], excess, [add, key, "b"])
+            assert is_over_a_limit(refused), refused
+            assert last == first + 1
+
+
+@pytest.mark.parametrize("keys", ["one key", "two keys"])
+def test_an_error_that_redis_has_too_keeps_the_other_writes(connect, keys):
+    client, key = connect(), f"typed:{keys}"
+    counter = key if keys == "one key" else f"{key}:other"
+    assert client(["SET", key, 0]) == "OK"
+    first, wrong, last = client.pipeline("MULTI", ["INCR", counter], ["RPUSH", key, 1], ["INCR", counter], "EXEC")[-1]
+    assert (first, wrong.code, last) == (1, "WRONGTYPE", 2)
+    script = "redis.call('incr', KEYS[1]) redis.call('rpush', KEYS[2], 1)"
+    assert client(["EVAL", script, 2, counter, key]).code == "WRONGTYPE"
+    assert client(["GET", counter]) == b"3"
+
+
+def test_commands_that_run_key_by_key_against_the_atomicity_of_their_bucket_are_reported(tmp_path):
+    def counted(**labels):
+        return node.metric("redis_non_atomic_commands_total", **labels)
+
+    def reported():
+        notices = json.loads(node.run("health", "-o", "json"))["notices"]
+        return {name.lower() for own in notices if own["kind"] == "non_atomic_commands" for name in own["commands"]}
+
+    def run_on_many_keys(client, count):
+        words = pairs("wide", count)
+        assert client.pipeline("MULTI", *(["INCR", key] for key in words[::2]), "EXEC")[-1] == [1] * count
+        assert client(["MSET", *words]) == "OK"
+        assert client(["DEL", *words[::2]]) == count
+
+    with Target(tmp_path, settings={"ring.partitions": 16}) as node:
+        node.create_bucket("batched", "--linearizable", "--redis-database=1", "--redis-atomicity=batch")
+        client = node.redis()
+        run_on_many_keys(client, 100)
+        run_on_many_keys(node.redis(1), 101)
+        assert (counted(), reported()) == (0, set())
+
+        run_on_many_keys(client, 101)
+        assert [counted(command=command) for command in ("exec", "mset", "del")] == [1, 1, 1]
+        assert reported() == {"exec", "mset", "del"}
+
+        # The commands are small, and only the lists that they change are over 8 MiB.
+        lists = [f"list:{number}" for number in range(10)]
+        assert [client(["RPUSH", key, bytes(900_000)]) for key in lists] == [1] * 10
+        assert client.pipeline("MULTI", *(["RPUSH", key, 1] for key in lists), "EXEC")[-1] == [2] * 10
+        assert (counted(command="exec"), counted()) == (2, 4)
 
 
 def test_a_last_writer_wins_database_refuses_what_needs_a_transaction(connect):

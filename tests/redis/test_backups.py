@@ -91,3 +91,21 @@ def test_a_node_is_not_ready_during_an_unfinished_restore(source, empty, tmp_pat
     assert empty.metric("ready") == 0
     empty.run("restore", backup, "--resume")
     eventually(lambda: empty.http("/health/ready").status == 200)
+
+
+def test_no_backup_has_a_value_that_a_command_has_removed_and_returned(empty, tmp_path):
+    client, backup = empty.redis(), tmp_path / "backup"
+    client.pipeline(
+        "MSET deleted secret-of-getdel replaced secret-of-getset",
+        "RPUSH list secret-of-lpop kept-element",
+        "HSET hash card secret-of-hgetdel name kept-field",
+    )
+    removed = client.pipeline("GETDEL deleted", "GETSET replaced kept-string", "LPOP list")
+    removed += client("HGETDEL hash FIELDS 1 card")
+    assert removed == [b"secret-of-getdel", b"secret-of-getset", b"secret-of-lpop", b"secret-of-hgetdel"]
+    # A backup has no tombstones, but it has the next record of the key.
+    assert client("SET deleted again") == "OK"
+    empty.run("backup", "create", str(backup))
+    stored = b"".join(file.read_bytes() for file in backup.rglob("*") if file.is_file())
+    kept = [b"kept-string", b"kept-element", b"kept-field"]
+    assert [value for value in kept + removed if value in stored] == kept

@@ -2,12 +2,15 @@
 
 import json
 import ssl
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cartwheel_client import Client, Forbidden, Tls
 from cartwheel_client.testing import LocalCluster
 
-from wire import eventually, port_of
+from wire import Error, eventually, port_of
 
 NIL, PASSWORD = "$-1", "correct-horse-battery"
 
@@ -58,6 +61,38 @@ def test_a_number_has_one_bucket_and_outlasts_a_flush(cluster, connect):
     assert connect(2, database=255).pipeline("FLUSHDB", "SET k 1") == ["OK", "OK"]
     assert connect(3, database=255)("GET k") == b"1"
     assert "redis_database=255" in cluster.run("bucket", "list")
+
+
+def test_the_commands_in_flight_during_a_flush_end_at_once_and_without_doubt(cluster, connect):
+    cluster.create_bucket("flushed", "--linearizable", "--redis-database=23")
+    writers = [connect(number % 3 + 1, database=23) for number in range(24)]
+    calls, stop = [[] for _ in writers], threading.Event()
+
+    def write(number):
+        key = f"k{number}"
+        command = [f"SET {key} 1", f"INCR {key}", f"RPUSH {key} 1", f"MSET {key} 1 {key}:twin 1"][number % 4]
+        while not stop.is_set():
+            began = time.monotonic()
+            calls[number].append((writers[number](command), time.monotonic() - began))
+
+    def await_two_calls_of_each_writer():
+        counts = [len(own) for own in calls]
+        eventually(lambda: all(len(own) >= count + 2 for own, count in zip(calls, counts, strict=True)))
+
+    with ThreadPoolExecutor(len(writers)) as threads:
+        running = threads.map(write, range(len(writers)))
+        try:
+            await_two_calls_of_each_writer()
+            for node in (1, 2, 3):
+                assert connect(node, database=23)("FLUSHDB") == "OK"
+                await_two_calls_of_each_writer()
+        finally:
+            stop.set()
+        list(running)
+    replies, seconds = zip(*(call for own in calls for call in own), strict=True)
+    assert [reply for reply in replies if isinstance(reply, Error) and reply.code == "INDOUBT"] == []
+    # A command that waits for the old bucket takes its whole timeout of four seconds.
+    assert max(seconds) < 3.5
 
 
 def test_no_command_or_subscription_stays_with_a_bucket_that_has_lost_its_number(node, dial):

@@ -192,6 +192,28 @@ def test_an_import_counts_and_names_what_it_leaves_out(node, valkey):
     assert done.returncode == 0 and "unsupported type: 12 keys" in done.stdout and "and 2 more" in done.stdout
 
 
+def test_an_import_copies_and_names_the_keys_that_no_command_can_use(node, valkey):
+    keys = fill(valkey, WRITES) | {b"board": "zset", b"window": "zset"}
+    valkey("ZADD board 10 ada 2500 bob", "ZADD window 1790000000000 first 1790000000250 second")
+    assert not copy(node, "import", valkey.url()).get("unusable")
+
+    # The second HyperLogLog has the dense encoding.
+    valkey("PFADD visitors ada bob", ["PFADD", "viewers", *range(5000)])
+    assert copy(node, "import", valkey.url()).get("unusable", {}).keys() == {"hyperloglog"}
+
+    valkey("GEOADD shops 13.361389 38.115556 palermo -122.27652 37.805186 oakland")
+    unusable = copy(node, "import", valkey.url())["unusable"]
+    assert {kind: (own["count"], sorted(own["keys"])) for kind, own in unusable.items()} == {
+        "hyperloglog": (2, ["viewers", "visitors"]),
+        "geospatial": (1, ["shops"]),
+    }
+    done = attempt(node, "import", valkey.url())
+    assert done.returncode == 0
+    for word in ("HyperLogLog", "viewers", "visitors", "geospatial", "shops"):
+        assert word in done.stdout + done.stderr
+    assert_same(keys | {b"viewers": "string", b"visitors": "string", b"shops": "zset"}, valkey, node.redis().pipeline)
+
+
 def test_a_last_writer_wins_bucket_takes_only_strings(node, valkey):
     node.create_bucket("pages", "--conflict=lww", "--redis-database=0")
     keys = fill(valkey, WRITES)

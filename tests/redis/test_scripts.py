@@ -1,9 +1,12 @@
 """Scripts in a cluster: where they are known, their limits and their roles. `lua/tests.rs` has the sandbox's guards."""
 
 import hashlib
+import itertools
 import os
 import re
 import signal
+import statistics
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.request import urlopen
@@ -48,18 +51,87 @@ def test_scripts_are_known_at_every_node_after_a_restart_of_all_until_a_flush(tm
         eventually(lambda: nodes[1](["SCRIPT", "EXISTS", *(call[1] for call in calls)]) == [0, 0])
 
 
-def test_loaded_scripts_are_bounded_and_evaluated_ones_are_evicted(own_cluster, dial):
+def test_a_full_store_evicts_scripts_and_no_evaluated_script_evicts_a_loaded_one(own_cluster, dial):
     client = dial(port_of(own_cluster))
     eventually(lambda: client("SET ready 1") == "OK")
     texts = [text for text in (f"return {number}" for number in range(6000)) if sha_of(text)[0] == "a"][:257]
     replies = client.pipeline(*(["SCRIPT", "LOAD", text] for text in texts))
-    assert replies[:256] == [sha_of(text).encode() for text in texts[:256]]
-    assert replies[256].code == "OOM" and "4096" in replies[256]
+    assert replies == [sha_of(text).encode() for text in texts]
     others = [text for text in (f"return -{number}" for number in range(2000)) if sha_of(text)[0] == "a"][:65]
     client.pipeline(*(["EVAL", text, 0] for text in others))
-    shas = [sha_of(text) for text in (texts[0], others[0], others[-1])]
-    assert dial(port_of(own_cluster, 2))(["SCRIPT", "EXISTS", *shas]) == [1, 0, 1]
+    second = dial(port_of(own_cluster, 2))
+    assert second(["SCRIPT", "EXISTS", *map(sha_of, (texts[-1], others[0], others[-1]))]) == [1, 0, 1]
+    assert any(second(["SCRIPT", "EXISTS", sha_of(text)]) == [0] for text in texts)
     assert "over the limit of 65536" in client(["EVAL", " " * 65537, 0])
+
+
+def test_a_full_store_keeps_a_script_that_is_in_use(connect):
+    # Scripts whose SHA-1s begin with the same digit share 1 MiB, which holds 17 of these.
+    large = (f"return {number}".ljust(60_000) for number in itertools.count())
+    texts = (text for text in large if sha_of(text)[0] == "b")
+    loader, user, stranger = connect(1), connect(2), connect(3)
+
+    def load(count):
+        shas = [loader(["SCRIPT", "LOAD", text]) for text in itertools.islice(texts, count)]
+        assert [sha for sha in shas if not isinstance(sha, bytes)] == []
+        return shas
+
+    def survives_after_use(seconds):
+        used, idle, *_ = load(16)
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            assert isinstance(user(["EVALSHA", used, 0]), int)
+            time.sleep(0.1)
+        load(8)
+        return stranger(["SCRIPT", "EXISTS", used, idle]) == [1, 0]
+
+    # A node records its uses every five seconds, or later on a busy machine.
+    assert any(survives_after_use(seconds) for seconds in (6, 12, 24))
+
+
+def test_an_evicted_script_can_be_loaded_again_at_a_node_that_still_has_it(connect):
+    large = (f"return {number}".ljust(60_000) for number in itertools.count())
+    texts = list(itertools.islice((text for text in large if sha_of(text)[0] == "c"), 21))
+    loader, stranger = connect(1), connect(3)
+    first, *_ = (loader(["SCRIPT", "LOAD", text]) for text in texts)
+    assert stranger(["SCRIPT", "EXISTS", first]) == [0]
+    assert loader(["SCRIPT", "LOAD", texts[0]]) == first
+    assert stranger(["SCRIPT", "EXISTS", first]) == [1]
+
+
+def test_long_scripts_keep_succeeding_under_overload_and_the_excess_is_refused_early(connect):
+    # The node learns of the key only after the long part, so the script needs two long runs.
+    script = "for i = 1, ARGV[1] do local _ = ('x'):rep(i % 9) end return tonumber(redis.call('get', KEYS[1]))"
+    clients, steps, window = [connect() for _ in range(62)], 5000, 4
+
+    def call(client):
+        began = time.monotonic()
+        return client(["EVAL", script, 1, "overload", steps]), time.monotonic() - began
+
+    def seconds_alone():
+        replies, seconds = zip(*(call(clients[0]) for _ in range(3)), strict=True)
+        assert replies == (1, 1, 1)
+        return statistics.median(seconds)
+
+    def keep_calling(client):
+        calls = []
+        while time.monotonic() < end:
+            calls.append((*call(client), time.monotonic() < end))
+        return calls
+
+    assert clients[0]("SET overload 1") == "OK"
+    # The upper bound keeps the script within its limit of instructions.
+    while (alone := seconds_alone()) < 0.15 and steps < 500_000:
+        steps = steps * 3 // 2
+    end = time.monotonic() + window
+    with ThreadPoolExecutor(len(clients)) as threads:
+        calls = [call for own in threads.map(keep_calling, clients) for call in own]
+    # The load of the machine may have changed meanwhile.
+    possible = window / max(alone, seconds_alone())
+    assert sum(reply == 1 and is_in_window for reply, _, is_in_window in calls) >= possible / 4
+    refusals = [(reply, seconds) for reply, seconds, _ in calls if reply != 1]
+    assert {reply.code for reply, _ in refusals} == {"TRYAGAIN"}
+    assert statistics.median(seconds for _, seconds in refusals) < 3
 
 
 def test_only_a_script_that_touches_several_keys_is_a_transaction(own_cluster, dial):

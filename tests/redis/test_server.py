@@ -80,9 +80,9 @@ def test_users_take_turns_with_their_long_scripts(strict_node, dial, tls):
     select.select(sockets, [], [])
     assert modest([*script, 200_000]) == 1
     answered, _, _ = select.select(sockets, [], [], 0)
-    assert len(answered) <= 6
-    for client in greedy:
-        client.read()
+    replies = [(client.socket in answered, client.read()) for client in greedy]
+    # The scripts that have waited for too long are refused.
+    assert replies.count((True, 1)) <= 6
 
 
 def test_a_setting_refuses_writes_to_several_keys_that_are_not_atomic(strict_node, dial, tls):
@@ -121,8 +121,8 @@ def test_a_last_writer_wins_database_expires_a_key_that_its_transaction_has_set(
 def test_a_transaction_over_the_limit_of_its_replies_changes_nothing(connect):
     client = connect()
     assert client(["SET", "wide", "x" * MIB]) == "OK"
-    replies = client.pipeline("MULTI", "APPEND wide a", *["GET wide"] * 40, "APPEND wide b", "EXEC")[-1]
-    assert all("over their limit" in reply for reply in replies)
+    refusal = client.pipeline("MULTI", "APPEND wide a", *["GET wide"] * 40, "APPEND wide b", "EXEC")[-1]
+    assert refusal.code == "EXECABORT" and "their replies over" in refusal
     assert {len(reply) for reply in client.pipeline(*["GET wide"] * 40)} == {MIB}
 
 
@@ -250,7 +250,7 @@ def test_a_hash_at_its_limit_stays_readable(connect):
 def test_a_small_value_gives_no_large_replies_beside_a_write(connect):
     client, commands = connect(), [["SADD", "sampled", "m" * 1000], "SRANDMEMBER sampled -1000"]
     refused = client.pipeline("MULTI", *commands, "EXEC")[-1]
-    assert [reply.code for reply in refused] == ["ERR", "ERR"]
+    assert refused.code == "EXECABORT"
     assert client("EXISTS sampled") == 0
     added, members = client.pipeline(*commands)
     assert (added, len(members)) == (1, 1000)
