@@ -33,7 +33,7 @@ pub struct Delete {
     if_unchanged: bool,
     #[command(flatten)]
     expected: Expected,
-    /// Delete all keys with this prefix from an ordered bucket, one by one; with -o json: {"deleted":NUMBER}
+    /// Delete all keys with this prefix from an ordered or partitioned bucket, one by one; with -o json: {"deleted":NUMBER}
     ///
     /// A value that is written meanwhile may survive. An interrupted delete can be repeated.
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["key", "context", "if_unchanged", "Expected"])]

@@ -33,7 +33,7 @@ pub struct Export {
     bucket: String,
     /// Directory, file of JSON lines, or `-` for JSON lines on standard output
     path: PathBuf,
-    /// Format of the export [default: JSON lines for `-`, *.jsonl and *.ndjson, else a tree]
+    /// Format of the export [default: JSON lines for `-`, *.jsonl, *.ndjson and, with gzip, *.gz, else a tree]
     #[arg(long, value_enum)]
     format: Option<Shape>,
     /// Number of requests in flight

@@ -38,6 +38,8 @@ pub struct Import {
     /// Bucket to write to; it must exist
     bucket: String,
     /// Directory, file of JSON lines, or `-` for JSON lines on standard input
+    ///
+    /// A file whose name ends with .gz is read with gzip.
     path: PathBuf,
     /// Format of the source [default: a tree for a directory, else JSON lines]
     #[arg(long, value_enum)]

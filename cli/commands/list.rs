@@ -43,7 +43,7 @@ pub struct List {
 // The options that need an ordered bucket.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 struct Range {
-    /// List only the keys with this prefix (ordered buckets)
+    /// List only the keys with this prefix (ordered buckets; in a partitioned bucket, it begins with a partition key and /)
     #[arg(long, value_name = "TEXT")]
     prefix: Option<OsString>,
     /// Least key of the range (ordered buckets)

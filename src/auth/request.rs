@@ -45,8 +45,9 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
 pub fn check_not_of_nodes(kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
     match bucket {
         Some(name) if is_of_nodes(name) && matches!(kind, Put::KIND | Delete::KIND) => {
-            let message =
-                format!("only the nodes write the bucket {name:.64}: write the table or the bucket that it serves");
+            let message = format!(
+                "only the nodes write the bucket {name:.64}: write the table or bucket that it serves, or use SCRIPT LOAD"
+            );
             Err(RequestError::Other { kind: ErrorKind::NotAllowed, message })
         }
         _ => Ok(()),

@@ -302,7 +302,7 @@ pub fn check_guarantees(plan: &PlannedLayout) -> Result<(), RequestError> {
     for change in &plan.replication {
         if let Some(buckets) = change.shared_loss() {
             causes.push(format!(
-                "the buckets {} share the keyspace {}, and would all go from {} to {} replica(s): drop the change with `cluster clear`, and create a bucket with `--keyspace own` instead, or override with --force",
+                "the buckets {} share the keyspace {}, and would all go from {} to {} replica(s): drop the change with `cluster clear`, and create a bucket with `--keyspace own` instead; or preview the change with `cluster plan --force`, and commit it with --force",
                 buckets.join(", "),
                 change.keyspace,
                 change.from.n(),

@@ -115,7 +115,7 @@ impl RequestError {
     pub fn advice_on_levels(&self) -> &'static str {
         match self {
             Self::OwnersDown { required: 2.., up: 1.., .. } => {
-                "; w=1 or r=1 needs only one owner, unless the bucket is linearizable"
+                "; w=1 or r=1 needs only one owner, unless the bucket is linearizable or the write conditional"
             }
             _ => "",
         }

@@ -61,7 +61,7 @@ _NEVER_RETRIED = ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt"
 _MISSING_QUORUM = ("OwnersDown", "QuorumUnreachable")
 _LOWER_LEVEL = (
     "a lower consistency level, such as w=1 or r=1, needs fewer owners, "
-    "unless the bucket is linearizable"
+    "unless the bucket is linearizable or the write conditional"
 )
 
 
