@@ -34,8 +34,20 @@ impl MetadataCommands<'_> {
         if self.load.has_redis && bucket == TypedBucket::Registers && is_first {
             policy.redis_database = Some(FIRST_DATABASE);
         }
-        let create = self.client.create_bucket(policy);
-        self.record("command: bucket create", Some(sets), None, create).await
+        let (index, known) = (self.number() as usize, self.cluster.history.borrow().metadata.len());
+        let mut created = None;
+        let create = async { self.client.create_bucket(policy).await.map(|bucket| created = Some(bucket)) };
+        let is_done = self.record("command: bucket create", Some(sets), None, create).await;
+        // A node without a majority confirms the bucket that it knows, which may have changed since. That sets nothing.
+        let history = &mut *self.cluster.history.borrow_mut();
+        let mut earlier = history.metadata[..known].iter().flat_map(|(_, metadata)| &metadata.buckets);
+        if let Some(created) = created
+            && !history.faults.is_empty()
+            && earlier.any(|bucket| bucket.id == created.id && bucket.value_len_max == created.value_len_max)
+        {
+            history.commands[index].sets = None;
+        }
+        is_done
     }
 
     /// Read and write quorums always overlap, before, during and after an update.
