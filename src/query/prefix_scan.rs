@@ -80,7 +80,9 @@ impl PrefixScan {
                 page.keys.push(item.key);
             }
         }
-        if let Some(bound) = bound.filter(|_| !queried.next.is_empty()) {
+        if let Some(bound) = bound
+            && !queried.next.is_empty()
+        {
             page.next = [&self.bucket.0.to_be_bytes()[..], &[self.scan.reverse.into()], &bound].concat().into();
         }
         page

@@ -198,7 +198,9 @@ fn disks_that_hang_one_after_the_other_all_stay_sick() {
     let mut cluster = Cluster::new(1);
     for hung in 1..=3 {
         for _ in 0..2000 {
-            cluster.disk_ms[..hung].iter_mut().for_each(|delay_ms| *delay_ms += 10);
+            for delay_ms in &mut cluster.disk_ms[..hung] {
+                *delay_ms += 10;
+            }
             cluster.run(10);
         }
         for node in [A, B, C] {

@@ -60,7 +60,7 @@ pub struct VotersMissing {
 
 impl VotersMissing {
     /// What an operator can do. `is_down` says whether gossip has a member as down: a lost race, or a node that has
-    /// just stopped, is no reason to give up a member's data.
+    /// just stopped, is no reason to force-remove a member.
     pub fn advice(&self, is_down: impl Fn(NodeId) -> bool) -> String {
         let down = Vec::from_iter(self.silent.iter().filter(|voter| is_down(**voter)).map(NodeId::to_string));
         if self.silent.is_empty() {
