@@ -86,9 +86,7 @@ impl Record {
     pub fn encode(&self) -> Bytes {
         let values_len = self.values_len();
         let mut header = Vec::with_capacity(self.overhead_max() + values_len);
-        let expires =
-            self.versions.iter().any(|version| version.extras.expires_ms > 0 || version.extras.unresolved.is_some());
-        header.push(FORMAT | if expires { EXPIRES } else { 0 } | self.register().map_or(0, |_| REGISTER));
+        header.push(self.format());
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
         let live = if self.live().next().is_some() { values_len as u32 + 1 } else { 0 };
@@ -96,6 +94,18 @@ impl Record {
         let mut fields = FieldWriter::after(header);
         self.write_fields(&mut fields);
         with_checksum(fields.into_vec())
+    }
+
+    /// The format number with the flags that follow from the versions.
+    fn format(&self) -> u8 {
+        let mut format = FORMAT;
+        if self.versions.iter().any(|version| version.extras.expires_ms > 0 || version.extras.unresolved.is_some()) {
+            format |= EXPIRES;
+        }
+        if self.register().is_some() {
+            format |= REGISTER;
+        }
+        format
     }
 
     fn write_fields(&self, fields: &mut FieldWriter) {
@@ -119,7 +129,13 @@ impl Record {
     /// Decodes a record; its values are slices of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, RecordError> {
         Self::check(bytes)?;
-        Self::decode_unchecked(bytes)
+        let record = Self::decode_unchecked(bytes)?;
+        // The checksum omits the flags, so only the body can show that they are corrupt.
+        let (stored, computed) = (bytes[0] & !VOTE, record.format());
+        if stored != computed {
+            return Err(RecordError::Flags { stored, computed });
+        }
+        Ok(record)
     }
 
     /// Decodes a record whose checksum was verified before.
@@ -386,6 +402,9 @@ pub enum RecordError {
         /// The checksum computed from the record's bytes.
         computed: u32,
     },
+    /// The flags in the first byte contradict the versions.
+    #[error("the record has the flags {stored:02x}, but its versions need {computed:02x}")]
+    Flags { stored: u8, computed: u8 },
     /// Unsupported kind of version.
     #[error("version tag {tag} is unknown")]
     UnknownTag { tag: u64 },
@@ -440,6 +459,15 @@ mod tests {
             let mut flipped = bytes.to_vec();
             flipped[at / 8] ^= 1 << (at % 8);
             assert!(Record::decode(&Bytes::from(flipped)).is_err(), "bit {at}");
+        }
+    }
+
+    #[test]
+    fn every_other_first_byte_is_detected() {
+        let mut bytes = example().encode().to_vec();
+        for format in (0..=u8::MAX).filter(|format| *format != FORMAT) {
+            bytes[0] = format;
+            assert!(Record::decode(&Bytes::from(bytes.clone())).is_err(), "format {format}");
         }
     }
 
