@@ -20,12 +20,13 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 # The packages that never see RocksDB.
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
-# What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. Many tests wait, and the planted bugs and the random mix use the idle cores meanwhile. The ratchet's build uses
-# the core that is idle while the simulator compiles.
-CHECKS := demo test+planted+sim-short+ratchet fmt-check+lint+doc
+# Simulated clusters run in an optimised build of their own.
+SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
 
-.PHONY: help demo setup tools install release dist measure test test-python test-core test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
+# An eighth of the planted bugs, chosen by the commit.
+ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
+
+.PHONY: help demo setup tools install release dist measure test test-rust test-python test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -58,22 +59,35 @@ doc: setup ## build the documentation, with warnings denied
 
 ##@ Test
 
-check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters, instruction counts
-	@scripts/steps $(CHECKS)
+test: setup ## run the tests that need no optimised build; faster where cargo-nextest is installed
+	cargo test $(TESTED) --no-run
+	@scripts/steps test-rust+test-python
+	@echo '`make check` adds the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
-test: setup ## run all tests; faster where cargo-nextest is installed
+# The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
+# same time: the lints use the core that is idle while the simulator compiles.
+check: ## what CI runs: the demo, `make test`, scenarios, the first seeds of the mix, an eighth of the planted bugs, lints
+	@SHARE=$(ROTATING_SHARE) scripts/steps demo test simulator+fmt-check+lint scenarios+sim-short+planted
+	@echo '`make check-all` adds the other planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
+
+check-all: ## before a release: `make check` with all planted bugs, instruction counts, API documentation and dynoxide
+	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint scenarios+sim-short+planted ratchet+doc
+
+test-rust: setup ## run the tests in Rust of `make test`
 	scripts/test $(TESTED)
-	@$(MAKE) --no-print-directory test-python
 
-test-core: ## run the unit tests of src/, which need no optimised build
-	cargo test --profile dev -p cartwheel --lib
+test-python: setup ## run the tests in Python of `make test`: client, console, documents, ports
+	cargo build $(TESTED) --bin cartwheel
+	@scripts/python test
 
-test-fast: ## run the tests that need no RocksDB
+test-core: ## run the unit tests of src/
+	cargo test -p cartwheel --lib
+
+test-fast: ## run the tests of `make test` that need no RocksDB
 	cargo test $(FAST)
 
-test-python: setup ## run the tests in Python: client, console, documents, OpenAPI
-	cargo build --profile test $(TESTED) --bin cartwheel
-	@scripts/python test
+simulator: setup
+	cargo test $(SIMULATED) --no-run
 
 sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause, WITH=Feeds, WITHOUT=Panics or NODES=100
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITH),--with $(WITH)) $(if $(WITHOUT),--without $(WITHOUT)) $(if $(NODES),--nodes $(NODES))
@@ -81,17 +95,15 @@ sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; O
 scale: ## count the costs of a node in simulated clusters of 30 and 300 nodes; NODES="30 100" for other sizes
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin scale -- $(NODES)
 
-sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hints filters by test name
-	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
+scenarios: simulator ## run the directed scenarios: RUNS=5 seeds of each; ONLY=hints filters by test name
+	$(if $(RUNS),CARTWHEEL_SEEDS=$(RUNS)) cargo test $(SIMULATED) -- --quiet $(ONLY)
 
-sim-short: setup ## simulate the first seeds of the random mix, with the test build
-	cargo test $(TESTED) --test simulation --no-run
-	nice -n 19 cargo test $(TESTED) --test simulation mix:: -- --ignored
+sim-short: simulator ## simulate the first seeds of the random mix
+	cargo test $(SIMULATED) mix:: -- --ignored
 
-planted: setup ## check that a test catches each planted bug
-	cargo test $(TESTED) --test process planted:: -- --ignored
-	cargo test $(TESTED) --test simulation_planted --no-run
-	nice -n 19 cargo test $(TESTED) --test simulation_planted
+planted: simulator ## check that a test catches each planted bug: BUG=SkipTheSync for one, SHARE=3/8 for an eighth
+	$(if $(BUG),,cargo test $(TESTED) --test process planted:: -- --ignored)
+	CARTWHEEL_BUG=$(BUG) CARTWHEEL_SHARE=$(SHARE) cargo test $(SIMULATED) planted:: -- --ignored $(if $(BUG),--nocapture)
 
 flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture

@@ -534,28 +534,36 @@ planted_bugs! {
 
 #[cfg(feature = "failpoints")]
 mod planted {
+    use std::cell::Cell;
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::PlantedBug;
 
-    /// Wider than a bug's number, so that no bug can be taken for none.
     const NONE: u32 = u32::MAX;
 
-    static PLANTED: AtomicU32 = AtomicU32::new(NONE);
+    static IN_PROCESS: AtomicU32 = AtomicU32::new(NONE);
 
-    /// Plants a bug in this process, or none.
-    pub fn plant(bug: Option<PlantedBug>) {
-        PLANTED.store(bug.map_or(NONE, |bug| bug as u32), Ordering::Relaxed);
+    thread_local! {
+        static ON_THREAD: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     }
 
-    /// Whether the bug is planted.
+    /// Plants a bug in the whole process.
+    pub fn plant(bug: Option<PlantedBug>) {
+        IN_PROCESS.store(bug.map_or(NONE, |bug| bug as u32), Ordering::Relaxed);
+    }
+
+    /// Plants a bug for this thread only. A simulated cluster has one thread, so other tests can run beside it.
+    pub fn plant_on_thread(bug: Option<PlantedBug>) {
+        ON_THREAD.set(bug);
+    }
+
     pub fn is_planted(bug: PlantedBug) -> bool {
-        PLANTED.load(Ordering::Relaxed) == bug as u32
+        IN_PROCESS.load(Ordering::Relaxed) == bug as u32 || ON_THREAD.get() == Some(bug)
     }
 }
 
 #[cfg(feature = "failpoints")]
-pub use planted::{is_planted, plant};
+pub use planted::{is_planted, plant, plant_on_thread};
 
 #[cfg(feature = "failpoints")]
 mod switched {

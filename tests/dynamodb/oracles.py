@@ -42,7 +42,7 @@ def is_listening(port):
 @contextlib.contextmanager
 def dynoxide():
     if not shutil.which("dynoxide"):
-        pytest.skip("dynoxide is not on PATH: cargo install dynoxide-rs --version 3.2.0")
+        pytest.skip("dynoxide is not on PATH: `make check-all` installs it")
     with socket.socket() as reservation:
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reservation.bind(("127.0.0.1", 0))

@@ -1,4 +1,4 @@
-//! The first seeds of the random mix, and directed scenarios.
+//! The first seeds of the random mix, directed scenarios, and the planted bugs that both must find.
 
 mod absent_owners;
 mod broken_connections;
@@ -29,6 +29,7 @@ mod members;
 mod mix;
 mod operator_faults;
 mod peer_states;
+mod planted;
 mod rebalance;
 mod redis;
 mod registers;
