@@ -1,4 +1,4 @@
-//! What the known Lua scripts of lock and cache libraries do. `resp/known_scripts.rs` recognizes their texts.
+//! What the known Lua scripts of lock and cache libraries do. `ports/redis/known_scripts.rs` recognizes their texts.
 //!
 //! Only cluster version 1 needs them: delete this file in 1.2.
 

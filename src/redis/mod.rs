@@ -2,7 +2,7 @@
 //!
 //! The proposer of a register runs the commands that write one key. The node of the connection runs the others: on the
 //! reply to a get, or on a snapshot whose changes it then commits as a transaction. Replies and error texts follow
-//! Valkey 9.1; `resp/` has the protocol, and `lua/` the interpreter of scripts.
+//! Valkey 9.1; `ports/redis/` has the protocol, and `ports/redis/lua/` the interpreter of scripts.
 
 mod arguments;
 mod batch;

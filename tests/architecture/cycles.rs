@@ -18,20 +18,20 @@ const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
 const PACKAGES: [&str; 14] = [
-    "lua",
-    "resp",
-    "backup",
+    "ports/redis/lua",
+    "ports/redis",
+    "clients/backup",
     "wire",
     "src",
     "actors",
     "storage",
     "clients/rust",
     "cli",
-    "http",
+    "ports/http",
     "simulation",
-    "dynamodb",
-    "dynamodb/api",
-    "dynamodb/items",
+    "ports/dynamodb",
+    "ports/dynamodb/api",
+    "ports/dynamodb/items",
 ];
 
 #[test]

@@ -70,7 +70,7 @@ fn the_writes_of_items_and_their_outcomes_keep_their_form() {
     let units = Some(WriteUnits { table: 2, indexes: vec![("by-colour".to_owned(), 1)] });
     HexFile::new(
         "item_write",
-        "The write in Operation::WriteItem, and its outcome: dynamodb/items/write.rs, outcome.rs.",
+        "The write in Operation::WriteItem, and its outcome: ports/dynamodb/items/write.rs, outcome.rs.",
     )
     .section("item: all types, as stored", &encode_item(&item))
     .section("write: an update with all edits and tests", &update.encode())

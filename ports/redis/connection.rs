@@ -18,10 +18,10 @@ use cartwheel_actors::{ConnectionState, Slot, grow_input, refuse_protocol, shrin
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
-use crate::errors::OVER_SHARE;
 use crate::parser::Parser;
 use crate::session::Session;
 use crate::shared::Shared;
+use cartwheel_redis::errors::OVER_SHARE;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
