@@ -28,7 +28,7 @@ const PACKAGES: [&str; 14] = [
     "clients/rust",
     "cli",
     "ports/http",
-    "simulation",
+    "tests/simulator",
     "ports/dynamodb",
     "ports/dynamodb/api",
     "ports/dynamodb/items",

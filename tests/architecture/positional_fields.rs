@@ -13,7 +13,7 @@ const FORBIDDEN: [&str; 4] = ["skip_serializing_if", "skip_serializing", "skip_d
 const SKIPS_UNKNOWN_ERRORS: &str = "message/client/error_kind.rs";
 
 /// What is written as JSON alone, whose fields have names.
-const JSON_ALONE: [&str; 3] = ["cli", "ports/http", "simulation/history/json.rs"];
+const JSON_ALONE: [&str; 3] = ["cli", "ports/http", "tests/simulator/history/json.rs"];
 
 #[test]
 fn no_message_or_stored_record_leaves_out_a_field() {

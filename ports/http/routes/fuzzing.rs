@@ -1,4 +1,4 @@
-//! The parsers of the HTTP port, for `fuzz/http.rs`.
+//! The parsers of the HTTP port, for `tests/fuzz/http.rs`.
 
 use hyper::header::{AUTHORIZATION, HOST, ORIGIN};
 use hyper::{HeaderMap, Uri};
