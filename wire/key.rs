@@ -2,7 +2,7 @@
 //!
 //! The hash is xxh3 (64 bits, seed 0) over the bucket id as four big-endian bytes and then the key; the partition is
 //! the top bits of the hash. In a partitioned bucket only the partition key is hashed. No rule may ever change, since the
-//! rules decide the partition of every record. Test vectors are at the end of this file and in `docs/PROTOCOL.md`.
+//! rules decide the partition of every record. Test vectors are at the end of this file and in `docs/using/PROTOCOL.md`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};

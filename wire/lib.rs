@@ -1,6 +1,6 @@
 //! The protocol that Cartwheel's clients and nodes share: frames, client messages, and their types and limits.
 //!
-//! The core crate re-exports each module under the same name. `docs/PROTOCOL.md` describes the wire format.
+//! The core crate re-exports each module under the same name. `docs/using/PROTOCOL.md` describes the wire format.
 //!
 //! Applications use `cartwheel-client`. Only the items that the client re-exports are stable within 1.x.
 

@@ -1,4 +1,4 @@
-//! The schema of a DynamoDB table, which the policy of the table's bucket holds (docs/DYNAMODB.md).
+//! The schema of a DynamoDB table, which the policy of the table's bucket holds (docs/using/DYNAMODB.md).
 
 use serde::{Deserialize, Serialize};
 

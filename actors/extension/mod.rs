@@ -12,7 +12,7 @@
 //!
 //! Each extension's actor runs on its own thread, so that blocking delays no other actor. The actor is supervised, with
 //! its own restart budget. A panic loses the current message, and `restarting` must rebuild all state that is not in
-//! the extension's store. An extension that fails too often stops, but the node continues. See `docs/EXTENDING.md`.
+//! the extension's store. An extension that fails too often stops, but the node continues. See `docs/internals/EXTENDING.md`.
 
 mod builder;
 mod consumer;

@@ -41,7 +41,7 @@ pub enum Failure {
     #[error("can't make the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
     #[error(
-        "no node would accept the new certificate ({0}), so nothing was written: the CA's name may repeat a part, such as DC, or the CA may have constraints. Sign with openssl, as in docs/SECURITY.md"
+        "no node would accept the new certificate ({0}), so nothing was written: the CA's name may repeat a part, such as DC, or the CA may have constraints. Sign with openssl, as in docs/operating/SECURITY.md"
     )]
     Unverifiable(cartwheel_client::rustls::Error),
     /// A read or an admin request failed.

@@ -76,7 +76,7 @@ impl CopyError {
 fn advice_on(reply: &str) -> &'static str {
     match reply.split(' ').next() {
         Some("NOAUTH") => "pass --redis-password-file FILE, or set REDISCLI_AUTH",
-        Some("NOPERM") => "give the Redis user the permissions that docs/REDIS.md lists",
+        Some("NOPERM") => "give the Redis user the permissions that docs/using/REDIS.md lists",
         Some("READONLY") => "give the URL of the primary",
         Some("OOM") => "raise the server's maxmemory, and run the command again",
         _ => "remove the cause, and run the command again",

@@ -1,4 +1,4 @@
-//! Backup and restore (docs/BACKUP.md, decisions 80 and 89).
+//! Backup and restore (docs/operating/BACKUP.md, decisions 80 and 89).
 //!
 //! ```text
 //!   backup:          nodes ─► prepare (hints, repair) ─► create ─► slice_reader ─► repository ─► Storage

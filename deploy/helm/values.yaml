@@ -82,7 +82,7 @@ backup:
   activeDeadlineSeconds: 82800
   # s3://BUCKET/PREFIX, or a directory in /backups.
   target: ""
-  # For S3: a Secret with AWS_ACCESS_KEY_ID and the other variables of docs/BACKUP.md.
+  # For S3: a Secret with AWS_ACCESS_KEY_ID and the other variables of docs/operating/BACKUP.md.
   envSecret: ""
   # For a directory: an existing PersistentVolumeClaim, which is mounted at /backups.
   claim: ""

@@ -1,4 +1,4 @@
-# Each alert has a section in docs/MONITORING.md, and a test in alerts.test.yml.
+# Each alert has a section in docs/operating/MONITORING.md, and a test in alerts.test.yml.
 groups:
   - name: cartwheel
     rules:
@@ -21,7 +21,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer scrapes."
-          runbook: docs/MONITORING.md#cartwheelnodedown
+          runbook: docs/operating/MONITORING.md#cartwheelnodedown
 
       # With n = 3, two nodes may be a majority of the owners of a partition.
       - alert: CartwheelSeveralNodesDown
@@ -32,7 +32,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.job }} do not answer scrapes."
-          runbook: docs/MONITORING.md#cartwheelseveralnodesdown
+          runbook: docs/operating/MONITORING.md#cartwheelseveralnodesdown
 
       - alert: CartwheelNotScraped
         expr: absent(up{job=~"cartwheel.*"})
@@ -40,7 +40,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Prometheus has no Cartwheel target."
-          runbook: docs/MONITORING.md#cartwheelnotscraped
+          runbook: docs/operating/MONITORING.md#cartwheelnotscraped
 
       # Nodes that Prometheus can't reach either have their own alert.
       - alert: CartwheelPeerUnreachable
@@ -51,7 +51,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} can't reach {{ $value }} of its peers."
-          runbook: docs/MONITORING.md#cartwheelpeerunreachable
+          runbook: docs/operating/MONITORING.md#cartwheelpeerunreachable
 
       - record: cartwheel:data_nodes
         expr: cartwheel:peers == on (job) group_left () min by (job) (cartwheel:peers)
@@ -72,7 +72,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} is sick; the cause is {{ $labels.cause }}."
-          runbook: docs/MONITORING.md#cartwheelnodesick
+          runbook: docs/operating/MONITORING.md#cartwheelnodesick
 
       # A restore and a sickness have their own alerts. A node with more peers than every ready node has no data.
       - alert: CartwheelNotReady
@@ -85,14 +85,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} runs, but is not ready."
-          runbook: docs/MONITORING.md#cartwheelnotready
+          runbook: docs/operating/MONITORING.md#cartwheelnotready
 
       - alert: CartwheelRestarting
         expr: resets(cartwheel_uptime_seconds[30m]) >= 3
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has restarted {{ $value }} times in half an hour."
-          runbook: docs/MONITORING.md#cartwheelrestarting
+          runbook: docs/operating/MONITORING.md#cartwheelrestarting
 
       - alert: CartwheelRequestsFailing
         expr: |
@@ -102,7 +102,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail."
-          runbook: docs/MONITORING.md#cartwheelrequestsfailing
+          runbook: docs/operating/MONITORING.md#cartwheelrequestsfailing
 
       - alert: CartwheelOverloaded
         expr: sum without (class) (rate(cartwheel_overloads_total{class!="background"}[5m])) > 1
@@ -110,7 +110,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} refuses {{ $value | humanize }} requests per second for load."
-          runbook: docs/MONITORING.md#cartwheeloverloaded
+          runbook: docs/operating/MONITORING.md#cartwheeloverloaded
 
       - alert: CartwheelSlowRequests
         expr: histogram_quantile(0.99, rate(cartwheel_request_duration_seconds_bucket[5m])) > 0.5
@@ -118,7 +118,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The p99 of {{ $labels.kind }} on {{ $labels.node }} is {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelslowrequests
+          runbook: docs/operating/MONITORING.md#cartwheelslowrequests
 
       - alert: CartwheelManySiblings
         expr: histogram_quantile(0.99, rate(cartwheel_read_siblings_bucket[15m])) > 8
@@ -126,7 +126,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Reads on {{ $labels.node }} return many siblings."
-          runbook: docs/MONITORING.md#cartwheelmanysiblings
+          runbook: docs/operating/MONITORING.md#cartwheelmanysiblings
 
       # A restart preempts each slice once, so only a lasting rate is a fault.
       - alert: CartwheelProposersDuelling
@@ -135,7 +135,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The proposer of {{ $labels.node }} is preempted {{ $value | humanize }} times per second."
-          runbook: docs/MONITORING.md#cartwheelproposersduelling
+          runbook: docs/operating/MONITORING.md#cartwheelproposersduelling
 
       # Several nodes may report the same transaction, so the counts must not be added up.
       - alert: CartwheelTransactionsStuck
@@ -144,7 +144,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} can't resolve {{ $value }} abandoned transactions, whose keys are blocked."
-          runbook: docs/MONITORING.md#cartwheeltransactionsstuck
+          runbook: docs/operating/MONITORING.md#cartwheeltransactionsstuck
 
       - alert: CartwheelIndexLagging
         expr: cartwheel_dynamodb_index_lag_seconds > 60
@@ -152,7 +152,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The indexer of {{ $labels.node }} has been behind a table for {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelindexlagging
+          runbook: docs/operating/MONITORING.md#cartwheelindexlagging
 
       - alert: CartwheelDiskLow
         expr: |
@@ -162,7 +162,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B of free disk space."
-          runbook: docs/MONITORING.md#cartwheeldisklow
+          runbook: docs/operating/MONITORING.md#cartwheeldisklow
 
       - alert: CartwheelDiskFull
         expr: cartwheel_disk_free_bytes < cartwheel_disk_reserve_bytes
@@ -170,7 +170,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} refuses puts: its disk is full."
-          runbook: docs/MONITORING.md#cartwheeldiskfull
+          runbook: docs/operating/MONITORING.md#cartwheeldiskfull
 
       # Each node estimates the whole bucket, so the estimates must not be added up.
       - alert: CartwheelBucketNearQuota
@@ -179,7 +179,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The bucket {{ $labels.bucket }} uses {{ $value | humanizePercentage }} of its quota."
-          runbook: docs/MONITORING.md#cartwheelbucketnearquota
+          runbook: docs/operating/MONITORING.md#cartwheelbucketnearquota
 
       # Stalls come and go between two scrapes.
       - alert: CartwheelWritesStalled
@@ -188,14 +188,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "RocksDB on {{ $labels.node }} delays writes."
-          runbook: docs/MONITORING.md#cartwheelwritesstalled
+          runbook: docs/operating/MONITORING.md#cartwheelwritesstalled
 
       - alert: CartwheelCorruptRecords
         expr: increase(cartwheel_corrupt_records_total[1h]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} has read corrupt records."
-          runbook: docs/MONITORING.md#cartwheelcorruptrecords
+          runbook: docs/operating/MONITORING.md#cartwheelcorruptrecords
 
       - alert: CartwheelHintsOld
         expr: cartwheel_hints_oldest_age_seconds > 3600
@@ -203,14 +203,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has held hints for {{ $labels.owner }} for {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelhintsold
+          runbook: docs/operating/MONITORING.md#cartwheelhintsold
 
       - alert: CartwheelHintsRefused
         expr: increase(cartwheel_hints_refused_total[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} refuses hints."
-          runbook: docs/MONITORING.md#cartwheelhintsrefused
+          runbook: docs/operating/MONITORING.md#cartwheelhintsrefused
 
       - alert: CartwheelRepairStale
         expr: cartwheel_repair_proof_age_seconds > 3600
@@ -218,7 +218,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Anti-entropy on {{ $labels.node }} is {{ $value | humanizeDuration }} behind."
-          runbook: docs/MONITORING.md#cartwheelrepairstale
+          runbook: docs/operating/MONITORING.md#cartwheelrepairstale
 
       - alert: CartwheelRebuilding
         expr: cartwheel_rebuilding == 1
@@ -226,7 +226,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} is rebuilding its store."
-          runbook: docs/MONITORING.md#cartwheelrebuilding
+          runbook: docs/operating/MONITORING.md#cartwheelrebuilding
 
       - alert: CartwheelLayoutChangeSlow
         expr: max by (job) (cartwheel_layout_changing) == 1
@@ -234,7 +234,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A layout change of {{ $labels.job }} has been open for 12 hours."
-          runbook: docs/MONITORING.md#cartwheellayoutchangeslow
+          runbook: docs/operating/MONITORING.md#cartwheellayoutchangeslow
 
       - alert: CartwheelRestoreUnfinished
         expr: max by (job) (cartwheel_restoring) == 1
@@ -242,7 +242,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} refuses requests for data: its restore has been unfinished for an hour."
-          runbook: docs/MONITORING.md#cartwheelrestoreunfinished
+          runbook: docs/operating/MONITORING.md#cartwheelrestoreunfinished
 
       # A day, and two hours for a slow backup. The gauge is 0 in a cluster that has never had a backup.
       - alert: CartwheelBackupOld
@@ -251,7 +251,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The last complete backup of {{ $labels.job }} ended {{ $value | humanizeDuration }} ago."
-          runbook: docs/MONITORING.md#cartwheelbackupold
+          runbook: docs/operating/MONITORING.md#cartwheelbackupold
 
       - alert: CartwheelJobPaused
         expr: max by (job, task) (cartwheel_job_paused) == 1
@@ -259,7 +259,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The background job {{ $labels.task }} of {{ $labels.job }} is paused."
-          runbook: docs/MONITORING.md#cartwheeljobpaused
+          runbook: docs/operating/MONITORING.md#cartwheeljobpaused
 
       # Half the limit, so that the alert comes before writes are refused.
       - alert: CartwheelClockOffset
@@ -268,14 +268,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelclockoffset
+          runbook: docs/operating/MONITORING.md#cartwheelclockoffset
 
       - alert: CartwheelActorRestarted
         expr: increase(cartwheel_actor_restarts_total[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "The actor {{ $labels.actor }} of {{ $labels.node }} has panicked."
-          runbook: docs/MONITORING.md#cartwheelactorrestarted
+          runbook: docs/operating/MONITORING.md#cartwheelactorrestarted
 
       - alert: CartwheelCertificateExpiring
         expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -283,7 +283,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelcertificateexpiring
+          runbook: docs/operating/MONITORING.md#cartwheelcertificateexpiring
 
       - alert: CartwheelCertificateAboutToExpire
         expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 3 * 86400
@@ -291,7 +291,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
-          runbook: docs/MONITORING.md#cartwheelcertificateabouttoexpire
+          runbook: docs/operating/MONITORING.md#cartwheelcertificateabouttoexpire
 
       - alert: CartwheelCertificateReloadFailing
         expr: cartwheel_certificate_reload_failing == 1
@@ -299,7 +299,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} can't load its new certificate files."
-          runbook: docs/MONITORING.md#cartwheelcertificatereloadfailing
+          runbook: docs/operating/MONITORING.md#cartwheelcertificatereloadfailing
 
       - alert: CartwheelFailedLogins
         expr: rate(cartwheel_failed_logins_total[5m]) > 0.1
@@ -307,4 +307,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Logins on {{ $labels.node }} keep failing."
-          runbook: docs/MONITORING.md#cartwheelfailedlogins
+          runbook: docs/operating/MONITORING.md#cartwheelfailedlogins

@@ -1,4 +1,4 @@
-//! The attempts of one call of an SDK, which share the header `amz-sdk-invocation-id` (docs/DYNAMODB.md, "Retries").
+//! The attempts of one call of an SDK, which share the header `amz-sdk-invocation-id` (docs/using/DYNAMODB.md, "Retries").
 
 use std::collections::BTreeSet;
 

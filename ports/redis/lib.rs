@@ -1,4 +1,4 @@
-//! The Redis port of a node (docs/REDIS.md). `src/redis/` has what each command does to a key.
+//! The Redis port of a node (docs/using/REDIS.md). `src/redis/` has what each command does to a key.
 //!
 //! ```text
 //!   connection ─► parser ─► session: login, database, transaction ─► plan: calls on keys

@@ -168,6 +168,6 @@ mod tests {
             names.sort_unstable();
             table += &format!("| {kind} | `{}` |\n", names.join("` `").to_uppercase());
         }
-        assert!(include_str!("../../docs/REDIS.md").contains(&table), "docs/REDIS.md needs:\n{table}");
+        assert!(include_str!("../../docs/using/REDIS.md").contains(&table), "docs/using/REDIS.md needs:\n{table}");
     }
 }

@@ -1,4 +1,4 @@
-//! Tombstone GC by slice clocks (`docs/TOMBSTONE_GC.md`).
+//! Tombstone GC by slice clocks (`docs/internals/TOMBSTONE_GC.md`).
 //!
 //! A slice clock says which writes an owner has processed. The minimum over all owners (the *floor*) becomes the GC
 //! watermark after a grace period, and tombstones at or below the watermark are purged.

@@ -1,4 +1,4 @@
-//! Queries: a range of one partition key, from the owners of its slice (docs/TRANSACTIONS.md, "Queries").
+//! Queries: a range of one partition key, from the owners of its slice (docs/internals/TRANSACTIONS.md, "Queries").
 //!
 //! ```text
 //!   QueryPage ── ReplicaQuery ──► a quorum of the owners: keys with their ballots or digests; one owner adds the records

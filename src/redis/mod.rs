@@ -1,4 +1,4 @@
-//! The Redis commands, each a pure function of the values of its keys (docs/REDIS.md).
+//! The Redis commands, each a pure function of the values of its keys (docs/using/REDIS.md).
 //!
 //! The proposer of a register runs the commands that write one key. The node of the connection runs the others: on the
 //! reply to a get, or on a snapshot whose changes it then commits as a transaction. Replies and error texts follow

@@ -1,4 +1,4 @@
-//! The write of an item of a DynamoDB table, as an operation on its register (docs/DYNAMODB.md).
+//! The write of an item of a DynamoDB table, as an operation on its register (docs/using/DYNAMODB.md).
 //!
 //! The core knows nothing of items and expressions: a node is given their [`ItemRules`].
 

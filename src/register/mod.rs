@@ -1,4 +1,4 @@
-//! The registers of linearizable buckets (docs/CONSENSUS.md).
+//! The registers of linearizable buckets (docs/internals/CONSENSUS.md).
 //!
 //! Each key is a CASPaxos register (Rystsov: "CASPaxos: Replicated State Machines without logs", 2018, section 2.2). One
 //! promise covers all keys of a slice, as in Multi-Paxos.

@@ -1,4 +1,4 @@
-//! Transactions across the keys of linearizable buckets (docs/TRANSACTIONS.md).
+//! Transactions across the keys of linearizable buckets (docs/internals/TRANSACTIONS.md).
 //!
 //! Intents and a transaction record, as in Percolator (Peng and Dabek, OSDI 2010, section 2.2) and CockroachDB (Taft et
 //! al., SIGMOD 2020, section 3.1), but each of them is a CASPaxos register, and no timestamp orders transactions.

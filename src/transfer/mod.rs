@@ -1,4 +1,4 @@
-//! Transfers of slices between nodes: rebalancing, the rebuild of a lost store, and cleanup (`docs/REBALANCING.md`).
+//! Transfers of slices between nodes: rebalancing, the rebuild of a lost store, and cleanup (`docs/internals/REBALANCING.md`).
 
 mod cleanup;
 mod completeness;

@@ -1,4 +1,4 @@
-//! The code of `docs/EXTENDING.md` is that of a crate in `examples/`, which is compiled and tested:
+//! The code of `docs/internals/EXTENDING.md` is that of a crate in `examples/`, which is compiled and tested:
 //! whoever copies it gets what works.
 
 use crate::workspace;
@@ -11,7 +11,7 @@ struct Shown {
 
 #[test]
 fn the_code_in_extending_md_matches_the_examples() {
-    let shown = shown(&workspace::read("docs/EXTENDING.md"));
+    let shown = shown(&workspace::read("docs/internals/EXTENDING.md"));
     let files: Vec<_> = shown.iter().map(|shown| shown.file.as_str()).collect();
     assert_eq!(
         files,
@@ -24,7 +24,7 @@ fn the_code_in_extending_md_matches_the_examples() {
         ]
     );
     for Shown { file, code } in &shown {
-        assert!(*code == workspace::read(file), "docs/EXTENDING.md shows another {file} than there is");
+        assert!(*code == workspace::read(file), "docs/internals/EXTENDING.md shows another {file} than there is");
     }
 }
 

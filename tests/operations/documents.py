@@ -5,11 +5,11 @@ import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-OPERATIONS = "docs/OPERATIONS.md"
-SECURITY = "docs/SECURITY.md"
-MONITORING = "docs/MONITORING.md"
+OPERATIONS = "docs/operating/OPERATIONS.md"
+SECURITY = "docs/operating/SECURITY.md"
+MONITORING = "docs/operating/MONITORING.md"
 DEPLOY = "deploy/README.md"
-GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/HEALTH.md", "docs/SICK_NODES.md", DEPLOY]
+GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/operating/HEALTH.md", "docs/operating/SICK_NODES.md", DEPLOY]
 
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 

@@ -14,7 +14,7 @@ from machines import PROGRAM
 
 @pytest.mark.skipif(not (shutil.which("ccache") and shutil.which("cc")), reason="ccache or cc is not installed")
 def test_a_second_machine_gets_the_object_file_that_the_first_has_compiled(tmp_path, monkeypatch):
-    recipe = dict(BLOCK.findall(sections("docs/GUIDE.md")["ccache-over-http"]))
+    recipe = dict(BLOCK.findall(sections("docs/using/GUIDE.md")["ccache-over-http"]))
     (tmp_path / "answer.c").write_text("int answer(void) { return 42; }\n")
 
     def compile_on(machine, url):

@@ -54,8 +54,8 @@ def test_each_alert_has_its_section_and_its_test():
     rules = read("deploy/prometheus/alerts.yml")
     alerts = re.findall(r"- alert: (\w+)", rules)
     anchors = [anchor(alert) for alert in alerts]
-    assert re.findall(r"runbook: docs/MONITORING.md#(\w+)", rules) == anchors
-    assert [name for name in sections("docs/MONITORING.md") if name.startswith("cartwheel")] == anchors
+    assert re.findall(r"runbook: docs/operating/MONITORING.md#(\w+)", rules) == anchors
+    assert [name for name in sections("docs/operating/MONITORING.md") if name.startswith("cartwheel")] == anchors
     assert set(re.findall(r'alertname="(\w+)"', read("deploy/prometheus/alerts.test.yml"))) == set(alerts)
 
 

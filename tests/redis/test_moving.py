@@ -324,7 +324,7 @@ def test_tls_and_the_documented_permissions_are_enough(node, start_valkey, tmp_p
     port, own = free_port(), tmp_path / "tls/node-1"
     files = ["--tls-cert-file", own / "node.crt", "--tls-key-file", own / "node.key"]
     valkey = start_valkey("--bind", "127.0.0.1", "--tls-port", str(port), "--tls-ca-cert-file", own / "ca.crt", *files)
-    guide = (Path(__file__).parents[2] / "docs/REDIS.md").read_text()
+    guide = (Path(__file__).parents[2] / "docs/using/REDIS.md").read_text()
     for user, rules in {
         "reader": "~* +@read +@transaction +info +select",
         "writer": "~* +@write +@transaction +info +select",

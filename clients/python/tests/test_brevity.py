@@ -53,7 +53,7 @@ def lines(code: str) -> list[str]:
 
 @pytest.mark.parametrize("title", WITH_REDIS)
 def test_an_application_has_no_more_lines_than_with_redis(title: str) -> None:
-    guide = (ROOT / "docs" / "GUIDE.md").read_text()
+    guide = (ROOT / "docs/using/GUIDE.md").read_text()
     ours = re.findall(rf"^### {title}\n.*?^```python\n(.*?)^```", guide, re.M | re.S)[0]
     assert re.findall("def .*", ours) == re.findall("def .*", WITH_REDIS[title])
     assert len(lines(ours)) <= len(lines(WITH_REDIS[title]))

@@ -90,26 +90,26 @@ def reader(
 
 
 def test_the_guide(reader: Reader) -> None:
-    reader.follow((ROOT / "docs" / "GUIDE.md").read_text())
+    reader.follow((ROOT / "docs/using/GUIDE.md").read_text())
 
 
 def test_the_data_types(reader: Reader) -> None:
-    reader.follow((ROOT / "docs" / "DATA_TYPES.md").read_text())
+    reader.follow((ROOT / "docs/using/DATA_TYPES.md").read_text())
 
 
 def test_the_linearizable_buckets(reader: Reader) -> None:
-    reader.follow((ROOT / "docs" / "LINEARIZABLE.md").read_text())
+    reader.follow((ROOT / "docs/using/LINEARIZABLE.md").read_text())
 
 
 def test_the_change_feed(reader: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    text = (ROOT / "docs" / "WATCH.md").read_text()
+    text = (ROOT / "docs/using/WATCH.md").read_text()
     assert len(section(text, "Keep a copy").split("```")[1].splitlines()) < 30
     reader.follow(text)
 
 
 def test_the_http_api(reader: Reader) -> None:
-    reader.follow((ROOT / "docs" / "HTTP.md").read_text())
+    reader.follow((ROOT / "docs/using/HTTP.md").read_text())
 
 
 def test_the_readme_of_the_project(reader: Reader) -> None:
@@ -122,7 +122,7 @@ def test_each_dynamodb_table_of_the_documents_has_a_name_of_its_own() -> None:
     """The other tests share a cluster, and so find a clash of two buckets, but create no table."""
     guides = ("DATA_TYPES", "DYNAMODB", "GUIDE", "HTTP", "LINEARIZABLE", "WATCH")
     pages = [ROOT / "README.md", PACKAGE / "README.md"]
-    pages += [ROOT / "docs" / f"{guide}.md" for guide in guides]
+    pages += [ROOT / "docs/using" / f"{guide}.md" for guide in guides]
     text = "".join(page.read_text() for page in pages)
     tables = re.findall(r"create-table --table-name ([\w.-]+)", text)
     buckets = re.findall(r'(?:create_bucket\("|bucket create )([\w.-]+)', text)

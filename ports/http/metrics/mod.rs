@@ -1,4 +1,4 @@
-//! The metrics of nodes in the text format of Prometheus. docs/MONITORING.md describes each.
+//! The metrics of nodes in the text format of Prometheus. docs/operating/MONITORING.md describes each.
 
 mod buckets;
 mod counters;

@@ -28,7 +28,7 @@ pub fn routes() -> Vec<Route> {
             "The verdict of `cartwheel health`",
             Action::Guarded(Status::KIND, |call| Box::pin(cluster(call))),
         )
-        .responds(200, "Healthy or degraded: see docs/HEALTH.md.", Content::of(JSON))
+        .responds(200, "Healthy or degraded: see docs/operating/HEALTH.md.", Content::of(JSON))
         .responds(503, "Unavailable for some keys.", Content::of(JSON)),
         get(
             "/health/safe-to-stop",

@@ -1,4 +1,4 @@
-//! The sandbox for the Lua 5.1 scripts of Redis clients (docs/REDIS.md, "Scripts").
+//! The sandbox for the Lua 5.1 scripts of Redis clients (docs/using/REDIS.md, "Scripts").
 //!
 //! A script is hostile input, so the sandbox keeps these rules:
 //!

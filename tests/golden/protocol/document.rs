@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-const PAGES: [&str; 2] = ["PROTOCOL.md", "ADMIN_PROTOCOL.md"];
+const PAGES: [&str; 2] = ["using/PROTOCOL.md", "operating/ADMIN_PROTOCOL.md"];
 
 /// Both pages, as one text.
 pub struct Document(String);

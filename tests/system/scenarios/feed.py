@@ -1,4 +1,4 @@
-"""The SQLite copy of docs/WATCH.md equals its bucket after a kill, a partition, a wiped disk and a join.
+"""The SQLite copy of docs/using/WATCH.md equals its bucket after a kill, a partition, a wiped disk and a join.
 
 One reader follows through each fault. Another catches up afterwards, over links that break within a batch.
 """

@@ -1,4 +1,4 @@
-"""A reader of the change feed, which keeps the SQLite copy of docs/WATCH.md."""
+"""A reader of the change feed, which keeps the SQLite copy of docs/using/WATCH.md."""
 
 import re
 import sqlite3
@@ -16,7 +16,7 @@ from driver.processes import Failure
 BUCKET = "copied"
 # The events in a batch of a catch-up.
 LIMIT = 20
-GUIDE = Path(__file__).resolve().parents[3] / "docs/WATCH.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs/using/WATCH.md"
 
 guide: dict[str, Any] = {}
 exec(re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.S)[0], guide)

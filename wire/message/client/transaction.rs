@@ -1,4 +1,4 @@
-//! Transactions and snapshot reads across the keys of linearizable buckets (docs/TRANSACTIONS.md).
+//! Transactions and snapshot reads across the keys of linearizable buckets (docs/internals/TRANSACTIONS.md).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

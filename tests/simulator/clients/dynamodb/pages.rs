@@ -13,7 +13,7 @@ use crate::clients::cluster::Cluster;
 use crate::history::{Span, indexed_since};
 use crate::time::{millis, secs};
 
-/// How long after a move the item's old entry still serves a page (docs/DYNAMODB.md).
+/// How long after a move the item's old entry still serves a page (docs/using/DYNAMODB.md).
 const MOVE_GRACE: Duration = secs(4);
 
 pub(super) struct PagedRead<'a> {
