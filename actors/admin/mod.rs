@@ -1,11 +1,9 @@
-//! Requests for the node itself: status, counters, buckets, ring, lists of keys.
+//! Requests for the node itself: status, counters, buckets, ring.
 
 mod backup;
 mod commit;
 mod layout;
-mod list;
 mod metadata;
-mod query;
 mod removal;
 mod ring;
 mod status;
@@ -13,9 +11,7 @@ mod users;
 
 pub use backup::BackupAdmin;
 pub use layout::LayoutAdmin;
-pub use list::ListAdmin;
 pub use metadata::MetadataAdmin;
-pub use query::Queries;
 pub use ring::{founding_routes, routes as ring_routes};
 pub use status::routes as survey_routes;
 pub use status::{HostFacts, StatusAdmin};

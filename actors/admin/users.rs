@@ -44,7 +44,8 @@ impl UserAdmin {
         wait: Duration,
     ) -> Result<Vec<UserDescription>, RequestError> {
         if !self.has_tls {
-            let cause = "users need TLS, without which every client is an admin: see docs/operating/SECURITY.md".to_owned();
+            let cause =
+                "users need TLS, without which every client is an admin: see docs/operating/SECURITY.md".to_owned();
             return Err(RequestError::BadUser { cause });
         }
         self.metadata.refresh("changes of users").await?;

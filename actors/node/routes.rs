@@ -13,9 +13,7 @@ use futures::FutureExt;
 use super::parts::Mailboxes;
 use super::{NodeOptions, millis};
 use crate::admin::survey_routes;
-use crate::admin::{
-    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, Queries, StatusAdmin, UserAdmin, founding_routes, ring_routes,
-};
+use crate::admin::{BackupAdmin, LayoutAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes};
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor, layout_routes};
@@ -25,6 +23,7 @@ use crate::server::Authenticator;
 use crate::server::Drain;
 use crate::server::feed::{Tails, Watches};
 use crate::server::transaction::{Steps, Transactions};
+use crate::server::{Listings, Queries};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -147,8 +146,8 @@ impl Routes<'_> {
         }
     }
 
-    fn lists(&self, outcomes: &Arc<SharedStats<OutcomeCounters>>) -> ListAdmin {
-        ListAdmin {
+    fn lists(&self, outcomes: &Arc<SharedStats<OutcomeCounters>>) -> Listings {
+        Listings {
             node: self.identity.node,
             ring: self.shards.ring.clone(),
             buckets: self.shards.unknown.buckets.clone(),

@@ -8,7 +8,9 @@ pub mod feed;
 mod gateway;
 mod handshake;
 mod key_call;
+mod list;
 mod peer_session;
+mod query;
 mod readiness;
 mod refusals;
 mod relay_fetches;
@@ -24,6 +26,8 @@ pub use gateway::Gateway;
 pub use gateway::{VitalSources, Vitals};
 pub use handshake::accept_frames;
 pub use key_call::{KeyCall, KeyError};
+pub use list::Listings;
+pub use query::Queries;
 pub use services::Services;
 pub use transaction::TransactionOutcome;
 

@@ -152,6 +152,9 @@ mod tests {
             let names = Vec::from_iter(operations.map(|operation| operation.name));
             table += &format!("| {state} | `{}` |\n", names.join("` `"));
         }
-        assert!(include_str!("../../docs/using/DYNAMODB.md").contains(&table), "docs/using/DYNAMODB.md needs:\n{table}");
+        assert!(
+            include_str!("../../docs/using/DYNAMODB.md").contains(&table),
+            "docs/using/DYNAMODB.md needs:\n{table}"
+        );
     }
 }

@@ -14,11 +14,11 @@ use cartwheel::replica::OwnerQuery;
 use cartwheel::time::{Moment, WallTime};
 use futures::stream::{FuturesUnordered, StreamExt};
 
-use super::ListAdmin;
+use super::Listings;
 use crate::bridge::{CallError, Router};
 
 pub struct Queries {
-    pub lists: ListAdmin,
+    pub lists: Listings,
     /// The time after which an owner that has not replied counts as down.
     pub silent_after: Duration,
 }
@@ -52,7 +52,7 @@ impl Queries {
 
     /// A page of a scan, by a query if the bucket has no ordered keys.
     async fn scan(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
-        let ListAdmin { buckets, secret, .. } = &self.lists;
+        let Listings { buckets, secret, .. } = &self.lists;
         scan.cursor = secret.open_cursor(&scan.cursor)?;
         let bucket = Arc::clone(buckets.ring_of(&scan.bucket).await?.bucket(&scan.bucket)?);
         let page = if PrefixScan::serves(&bucket, &scan) {
@@ -68,7 +68,7 @@ impl Queries {
     }
 
     async fn page(&self, query: Query, wait: Duration) -> Result<Queried, RequestError> {
-        let ListAdmin { node, ring, buckets, clock, .. } = &self.lists;
+        let Listings { node, ring, buckets, clock, .. } = &self.lists;
         let deadline = clock.now().after(wait);
         let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query)?;
         while let Some(round) = page.next_round(&ring.current(), *node)? {
@@ -94,7 +94,7 @@ impl Queries {
     }
 
     async fn ask_owners(&self, mut round: QueryRound, deadline: Moment) -> Result<Found, RequestError> {
-        let ListAdmin { peers, clock, shards, cluster_clock, secret, .. } = &self.lists;
+        let Listings { peers, clock, shards, cluster_clock, secret, .. } = &self.lists;
         let (mut in_flight, mut late_at) = (FuturesUnordered::new(), clock.now().after(LATE_AFTER));
         let mut is_late = false;
         loop {
@@ -148,7 +148,7 @@ impl Queries {
     }
 
     async fn read_here(&self, request: ReplicaQuery) -> Result<ReplicaQueried, RequestError> {
-        let ListAdmin { node, ring, shards, rebuild, reader, .. } = &self.lists;
+        let Listings { node, ring, shards, rebuild, reader, .. } = &self.lists;
         let (node, current) = (*node, ring.current());
         let not_serving = |cause: &str| RequestError::NotServing { node, cause: cause.to_owned() };
         // This asks the peers for a bucket that is unknown.

@@ -27,7 +27,7 @@ use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, po
 use crate::shard::ShardDispatcher;
 
 #[derive(Clone)]
-pub struct ListAdmin {
+pub struct Listings {
     pub node: NodeId,
     pub ring: Snapshot<Ring>,
     /// Resolves buckets, including those that this node does not know yet.
@@ -49,7 +49,7 @@ pub struct ListAdmin {
     pub outcomes: Arc<SharedStats<OutcomeCounters>>,
 }
 
-impl ListAdmin {
+impl Listings {
     pub fn routes(self, router: &mut Router) {
         let own = self.clone();
         router.route_within(move |list: List, wait| {
@@ -197,7 +197,7 @@ async fn ask(
     lists.into_iter().map(|list| (owner, list, outcomes.next().unwrap_or(Err(of_the_rest)))).collect()
 }
 
-impl ListAdmin {
+impl Listings {
     pub(super) fn scan_routes(&self, router: &mut Router) {
         let own = self.clone();
         router.route(move |scan: ReplicaScan| own.clone().scan_here(scan));
