@@ -3,7 +3,7 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_storage::Library;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Command as Words, CommandFactory, FromArgMatches, Parser};
@@ -36,7 +36,7 @@ impl Arguments {
             // The RocksDB version is looked up only for `--version`: other commands need not start RocksDB.
             Err(error) if error.kind() == ErrorKind::DisplayVersion => {
                 let version = format!(
-                    "{}\ncluster versions {PROTOCOL_VERSIONS}\n{}",
+                    "{}\ncluster versions {CLUSTER_VERSIONS}\n{}",
                     env!("CARGO_PKG_VERSION"),
                     Library::in_use()
                 );

@@ -112,9 +112,7 @@ impl Ring {
         let (before, after) = (&self.layout.state().epoch, &ring.layout.state().epoch);
         if before.revision() == after.revision() {
             ring.deltas.clone_from(&self.deltas);
-        } else if before.metadata.version >= MetadataDelta::SINCE
-            && let Some(delta) = MetadataDelta::between(before, after)
-        {
+        } else if let Some(delta) = MetadataDelta::between(before, after) {
             let kept = &self.deltas[self.deltas.len().saturating_sub(DELTAS_KEPT - 1)..];
             ring.deltas = kept.iter().cloned().chain([delta]).collect();
         }

@@ -20,9 +20,6 @@ pub struct Keyspace(pub u8);
 const NUMBERS_PER_N: u8 = N_MAX + 1;
 
 impl Keyspace {
-    /// The cluster version from which a keyspace may differ from the n of its buckets.
-    pub const SINCE: u16 = 2;
-
     /// In the policy of a new bucket, asks for a keyspace that no other bucket has.
     pub const OWN: Self = Self(0);
 

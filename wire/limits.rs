@@ -36,7 +36,7 @@ pub const ATTRIBUTES_LEN_MAX: usize = 2 * 1024;
 /// The longest bucket name: that of a DynamoDB table.
 pub const BUCKET_NAME_LEN_MAX: usize = 255;
 
-/// The longest name of a user or a backup, and of a bucket in cluster version 1.
+/// The longest name of a user or a backup.
 pub const PLAIN_NAME_LEN_MAX: usize = 64;
 
 /// The most owners a key may have.
@@ -254,9 +254,6 @@ pub const LIST_HEDGE: Duration = Duration::from_millis(100);
 /// The most partitions that one page of a listing reads at once, with one request to each owner.
 pub const LIST_PARTITIONS_MAX: usize = 4096;
 
-/// The same at cluster version 1, where each partition takes a request.
-pub const LIST_REQUESTS_MAX: usize = 8;
-
 /// An owner begins no further partition of one request after this time, so that its reply comes before the hedge.
 pub const LIST_OWNER_TIME: Duration = Duration::from_millis(50);
 
@@ -301,9 +298,6 @@ pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 
 /// The most buckets of a cluster, without those that the nodes derive from them: every node keeps them all in memory.
 pub const BUCKETS_MAX: usize = 3072;
-
-/// The most buckets in cluster version 1.
-pub const BUCKETS_MAX_OF_VERSION_1: usize = 1024;
 
 /// The most ids of deleted buckets that the metadata keeps, at five bytes each. A node that is down during more deletions
 /// than this has to start with an empty directory.

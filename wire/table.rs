@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The cluster version that has added tables.
-pub const TABLES_SINCE: u16 = 2;
-
 /// DynamoDB's 20 global and 5 local indexes.
 const INDEXES_MAX: usize = 25;
 

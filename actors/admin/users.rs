@@ -7,7 +7,6 @@ use cartwheel::auth::HashedChange;
 use cartwheel::cluster::CommandId;
 use cartwheel::message::client::{Password, RequestError, UserChange, UserDescription, UserEdit, UserList};
 use cartwheel::ring::Ring;
-use cartwheel::table::TABLES_SINCE;
 use cartwheel::version::ContextSecret;
 
 use super::MetadataAdmin;
@@ -51,9 +50,6 @@ impl UserAdmin {
         self.metadata.refresh("changes of users").await?;
         let layouts = &self.metadata.layouts;
         let ring = layouts.ring.current();
-        if matches!(change.change, UserEdit::AddAccessKey { .. }) {
-            ring.require_version(TABLES_SINCE, "an access key")?;
-        }
         let password = if ring.has_applied(command.request) {
             None
         } else {

@@ -39,8 +39,7 @@ pub async fn catch_up(node: Arc<NodeContext>) {
 
 /// A layout change soon ends the rounds, and its transfers need the bandwidth.
 fn allows_catch_up(ring: &Ring) -> bool {
-    ring.active_version() >= CatchUp::SINCE
-        && ring.layout().view().phase == Phase::Stable
+    ring.layout().view().phase == Phase::Stable
         && !ring.job_settings().of(JobKind::Repair).is_paused
         && ring.buckets().any(|bucket| bucket.is_linearizable())
 }

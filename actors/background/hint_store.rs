@@ -6,9 +6,9 @@
 //! ```
 //!
 //! A hint names an owner and a record that the owner has missed. In each round a node tells the owners for which
-//! it has hints, the owners pull them, and the node sends the hinted records as ordinary replica writes. Before cluster
-//! version 2, each owner pulls from all its peers instead. The actor also scans the stored hints, for `cartwheel
-//! hints` and for the replicas' quota. If the actor restarts, the next round repeats the interrupted pulls.
+//! it has hints, the owners pull them, and the node sends the hinted records as ordinary replica writes. The actor
+//! also scans the stored hints, for `cartwheel hints` and for the replicas' quota. If the actor restarts, the next round
+//! retries the interrupted pulls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,9 +47,6 @@ const OWN_ZONE_TIMEOUT: Duration = Duration::from_secs(60);
 /// After a partition, a remote holder may reach this node before its own zone counts as healthy again.
 const OWN_ZONE_RECOVERY: Duration = Duration::from_secs(10);
 
-/// The cluster version from which a node tells the owners of its hints.
-const NOTICES_SINCE: u16 = 2;
-
 /// The time between two replays of the hints for former members.
 const REPLAY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -84,19 +81,11 @@ impl HintStoreActor {
         }
     }
 
-    fn pull_later(&mut self, context: &mut Context<Self>) {
+    fn tell_owners_later(&mut self, context: &mut Context<Self>) {
         let round = Duration::from_millis(self.node.config.hint_round_ms.into());
         context.run_later(round, |actor, context| {
-            if actor.node.ring().active_version() >= NOTICES_SINCE {
-                actor.tell_owners(context);
-            } else {
-                for peer in actor.node.peers.nodes() {
-                    if actor.pulling.insert(peer) {
-                        actor.pull(peer, context);
-                    }
-                }
-            }
-            actor.pull_later(context);
+            actor.tell_owners(context);
+            actor.tell_owners_later(context);
         });
     }
 
@@ -274,7 +263,7 @@ impl Actor for HintStoreActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        self.pull_later(context);
+        self.tell_owners_later(context);
         self.scan(context);
         let node = Arc::clone(&self.node);
         context.spawn(actix::fut::wrap_future(async move {

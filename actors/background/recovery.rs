@@ -8,7 +8,7 @@ use std::time::Duration;
 use cartwheel::message::client::{RepairNow, RequestError};
 use cartwheel::message::register::{PromisesRaise, PromisesRaised, RecoveredPromises};
 use cartwheel::node::NodeId;
-use cartwheel::register::{CatchUp, Fence, FencePurpose, Fenced, Recovery, Round, Stage};
+use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Round, Stage};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::SliceId;
@@ -130,7 +130,6 @@ impl Fences<'_> {
         let only_asks = rounds.iter().all(|(_, round)| *round == Round(0));
         let ring = self.0.ring();
         let node = self.0.node;
-        let reports_recovery = ring.active_version() >= CatchUp::SINCE;
         let raise = move |at: AtReplica<'_>, rounds| {
             let rounds = at.machine.raise_promises((&ring, node), PromisesRaise { stage, rounds }, at.effects);
             (at.machine.recovered_among(&rounds), rounds)
@@ -146,11 +145,7 @@ impl Fences<'_> {
         if !only_asks {
             self.sync().await?;
         }
-        Ok(PromisesRaised {
-            rounds,
-            has_lost: self.0.rebuild.has_lost(),
-            recovered: reports_recovery.then_some(recovered),
-        })
+        Ok(PromisesRaised { rounds, has_lost: self.0.rebuild.has_lost(), recovered: Some(recovered) })
     }
 
     /// The store writes in order, so this syncs the submitted promises, and shows all earlier votes to an exchange.

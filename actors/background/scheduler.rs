@@ -6,7 +6,6 @@ use std::time::Duration;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, Supervised};
 use cartwheel::background::{Grant, JobProgress, Paused, Scheduler, StepReport};
 use cartwheel::message::client::{JobKind, Jobs, JobsDescription, RequestError};
-use cartwheel::table::TABLES_SINCE;
 use tokio::sync::oneshot;
 
 use crate::bridge::Call;
@@ -146,11 +145,10 @@ impl Handler<Call<Jobs>> for SchedulerActor {
         self.dispatch(context);
         let now = self.shards.clock.now();
         let kinds = JobKind::ALL.into_iter().filter(|kind| *kind != JobKind::Index);
-        let has_indexer = self.shards.ring.read().active_version() >= TABLES_SINCE;
         Ok(JobsDescription {
             node: self.shards.node,
             jobs: kinds.map(|kind| self.scheduler.describe(kind, now)).collect(),
-            index: has_indexer.then(|| self.scheduler.describe(JobKind::Index, now)),
+            index: Some(self.scheduler.describe(JobKind::Index, now)),
         })
     }
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::background::{Delivered, Grant, RemoteLoad, StepReport};
-use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::View;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::LEAVES;
@@ -159,7 +158,7 @@ impl Transfer<'_> {
         let read = SliceRead {
             partition: slice.partition.0,
             n: ring.layout().read_and_joint_n(slice.keyspace).0,
-            keyspace: if ring.active_version() >= Keyspace::SINCE { Some(slice.keyspace) } else { None },
+            keyspace: Some(slice.keyspace),
             leaves: (0, LEAVES),
             after: position.after.clone(),
             bytes_max: page_bytes(permit.grant) as u32,

@@ -12,7 +12,7 @@ use cartwheel::gc::{CopyError, Greeting, OutdatedStore};
 use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
-use cartwheel::message::hello::{Hello, PeerKind, Welcome};
+use cartwheel::message::hello::{CLUSTER_VERSIONS, Hello, PeerKind, VersionRange, Welcome};
 use cartwheel::message::register::AcceptorBatch;
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
@@ -232,11 +232,8 @@ impl LinkTask {
     async fn shake_hands(&self, address: &str) -> Result<(Box<dyn Stream>, Welcome), LinkError> {
         let mut stream = self.parts.runtime.connect(address, Some(self.link.peer)).await?;
         let own = &self.link.identity;
-        // A peer that speaks only version 1 does not compare the founding version.
-        let mut versions = own.versions;
-        versions.min = versions.min.max(own.settings.founding_version.unwrap_or(1));
         let hello = Hello {
-            versions,
+            versions: VersionRange { min: CLUSTER_VERSIONS.min, ..own.versions },
             cluster: Some(own.cluster.0.to_be_bytes().to_vec()),
             peer_kind: PeerKind::Node {
                 node: own.node,

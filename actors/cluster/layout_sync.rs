@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::Phases;
 use super::layout_transfer::pull_layout;
-use super::ring::{Follow, RingActor};
+use super::ring::{Follow, PeerHasVersion1, RingActor};
 use crate::bridge::{CallError, PeerUp, Peers};
 use crate::runtime::Snapshot;
 
@@ -92,7 +92,12 @@ impl LayoutSource {
 
     /// Fetches the layout of a peer, which includes all buckets that the peer knows.
     async fn fetch(&self, peer: NodeId) -> Result<(), CallError> {
-        let Some(state) = pull_layout(&self.peers, &self.ring.current(), peer).await? else {
+        let pulled = pull_layout(&self.peers, &self.ring.current(), peer).await;
+        if let Err(CallError::Refused(RequestError::VersionInactive { .. })) = pulled {
+            // A restart of the ring actor loses the message, which the next fetch sends again.
+            let _ = self.ring_actor.send(PeerHasVersion1).await;
+        }
+        let Some(state) = pulled? else {
             return Ok(());
         };
         let is_news = {

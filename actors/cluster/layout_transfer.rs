@@ -1,4 +1,4 @@
-//! Sends layouts between nodes: as deltas from cluster version 2 on, and whole if the peer lacks the base of a delta.
+//! Sends layouts between nodes: as deltas, and whole if the peer lacks the base of a delta.
 
 use std::future::ready;
 use std::time::Duration;
@@ -19,19 +19,14 @@ use crate::runtime::Snapshot;
 
 /// Fetches the layout of a peer; `None` if it has nothing beyond the layout of `ring`.
 pub async fn pull_layout(peers: &Peers, ring: &Ring, peer: NodeId) -> Result<Option<LayoutState>, CallError> {
-    if ring.active_version() >= MetadataDelta::SINCE {
-        let own = ring.layout().state();
-        match peers.call(peer, LayoutSince { known: own.mark() }).await {
-            Ok(LayoutNews::Nothing) => return Ok(None),
-            Ok(LayoutNews::Whole(state)) => return Ok(Some(*state)),
-            Ok(LayoutNews::Revised { phase, deltas }) => {
-                if let Some(state) = own.revised(phase, &deltas) {
-                    return Ok(Some(state));
-                }
+    let own = ring.layout().state();
+    match peers.call(peer, LayoutSince { known: own.mark() }).await? {
+        LayoutNews::Nothing => return Ok(None),
+        LayoutNews::Whole(state) => return Ok(Some(*state)),
+        LayoutNews::Revised { phase, deltas } => {
+            if let Some(state) = own.revised(phase, &deltas) {
+                return Ok(Some(state));
             }
-            // No upgrade waits for a node that has left.
-            Err(CallError::Refused(RequestError::UnknownKind { .. })) => {}
-            Err(error) => return Err(error),
         }
     }
     peers.call(peer, LayoutPull {}).await.map(Some)

@@ -49,7 +49,6 @@ impl MonitorHandle {
     }
 
     /// Resolves once one of the nodes for which a request waits is not healthy, and has them probed once they are late.
-    /// Never resolves before cluster version 2.
     pub async fn any_unhealthy(&self, awaited: &[NodeId]) {
         if awaited.is_empty() {
             return std::future::pending().await;
@@ -123,7 +122,7 @@ impl MonitorActor {
             delays.lag = delays.lag.max(shard.lag.take(now));
         }
         self.ticked = now;
-        if self.is_active() {
+        if !failpoints::is_planted(PlantedBug::RankAllPeersAlike) {
             self.update_members();
             for peer in self.machine.tick(delays, now) {
                 self.probe(peer, self.machine.report(now), context);
@@ -131,12 +130,6 @@ impl MonitorActor {
             self.publish(now);
         }
         self.tick_after(if self.machine.is_busy(now) { BUSY_TICK } else { IDLE_TICK }, context);
-    }
-
-    /// Whether the active cluster version has probes.
-    fn is_active(&self) -> bool {
-        self.parts.ring.read().active_version() >= Ranking::SINCE
-            && !failpoints::is_planted(PlantedBug::RankAllPeersAlike)
     }
 
     fn tick_after(&mut self, wait: Duration, context: &mut Context<Self>) {

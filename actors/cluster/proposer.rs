@@ -94,10 +94,8 @@ impl Proposer<'_> {
             match proposal.step() {
                 ProposalStep::Send(request, voters) => {
                     let delta = match &request {
-                        Request::Accept(_, epoch) if self.base.metadata.version >= MetadataDelta::SINCE => {
-                            MetadataDelta::between(self.base, epoch)
-                        }
-                        Request::Accept(..) | Request::Prepare(_) => None,
+                        Request::Accept(_, epoch) => MetadataDelta::between(self.base, epoch),
+                        Request::Prepare(_) => None,
                     };
                     let request = Rc::new((request, delta));
                     let asked = voters.into_iter().map(|voter| self.ask(voter, after, Rc::clone(&request)));

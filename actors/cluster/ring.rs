@@ -27,6 +27,9 @@ use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
 use super::refused_store::StoreRefusal;
+use cartwheel::cluster::UnsupportedCluster;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
+
 use crate::bridge::{Call, Router};
 use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 
@@ -51,6 +54,8 @@ pub struct RingActor {
     /// Whether a write has failed, which shuts the node down. Replicas notice only at a write, and an empty node never
     /// writes.
     has_failed: bool,
+    /// Whether the node has started with a store that is not complete, and so may not know its cluster's version.
+    is_new: bool,
 }
 
 impl RingActor {
@@ -63,7 +68,9 @@ impl RingActor {
         completeness: Arc<Locked<Completeness>>,
         fatal: Fatal,
     ) -> Result<Self, StoreError> {
+        let is_new = !completeness.lock().store_state.is_complete;
         let mut actor = Self {
+            is_new,
             node,
             clock,
             ring,
@@ -194,6 +201,11 @@ impl Handler<Follow> for RingActor {
 impl RingActor {
     fn follow(&mut self, state: LayoutState) -> ResponseActFuture<Self, Result<(), RequestError>> {
         let known = self.newest();
+        if state.epoch.metadata.version < CLUSTER_VERSIONS.min && state.epoch.revision() > known.epoch.revision() {
+            let cause = UnsupportedCluster::Version1.to_string();
+            (self.fatal)(&cause);
+            return Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }));
+        }
         if !known.leads_to(&state, self.node) {
             let epoch = state.epoch.number;
             let cause = if state.epoch.lineage.has_lost(self.node) {
@@ -237,6 +249,22 @@ impl Handler<SaveStoreState> for RingActor {
     fn handle(&mut self, _: SaveStoreState, _: &mut Self::Context) -> Saved<()> {
         let store_state = self.completeness.lock().store_state.to_bytes();
         self.save(Bytes::from_static(StoreState::KEY), store_state)
+    }
+}
+
+/// A peer has refused a message, since it has cluster version 1.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct PeerHasVersion1;
+
+impl Handler<PeerHasVersion1> for RingActor {
+    type Result = ();
+
+    fn handle(&mut self, _: PeerHasVersion1, _: &mut Self::Context) {
+        // A later layout, or the node's own past, proves that the peer is only behind.
+        if self.is_new && self.newest().epoch.after == Revision::default() {
+            (self.fatal)(&UnsupportedCluster::Version1.to_string());
+        }
     }
 }
 

@@ -14,9 +14,6 @@ use cartwheel::version::Record;
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
-/// The cluster version from which nodes send compressed values.
-pub const COMPRESSION_SINCE: u16 = 2;
-
 /// Neither a record nor MessagePack begins with this byte.
 const MARKER: u8 = 0xc1;
 

@@ -16,7 +16,7 @@ use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::{Kind, encode};
 
 pub use batch_reply::{BatchReply, ITEM_LEN};
-pub use compression::{COMPRESSION_SINCE, Compressor, decompress};
+pub use compression::{Compressor, decompress};
 pub use forwarded_replies::ForwardedReplies;
 pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::admission::{ConnectionLimits, ListenerKind};
+use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::layout::LayoutState;
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
@@ -132,12 +133,8 @@ pub async fn begin(options: NodeOptions) -> Result<Starting, StartError> {
     if let Some(reason) = reason_of_refusal(&*options.runtime.store)? {
         return Err(StartError::RefusedStore(reason));
     }
-    let (stored, spoken) =
-        (read_metadata(&*options.runtime.store, LayoutState::KEY, "layout", LayoutState::parse)?, options.versions);
-    if let Some(active) = stored.map(|layout| layout.epoch.metadata.version)
-        && !(spoken.min..=spoken.max).contains(&active)
-    {
-        return Err(StartError::Version { active, spoken });
+    if let Some(layout) = read_metadata(&*options.runtime.store, LayoutState::KEY, "layout", LayoutState::parse)? {
+        UnsupportedCluster::check(layout.epoch.metadata.version, options.versions)?;
     }
     let extensions = Registered::check(&options.extensions, &options.config)?;
     let mailboxes = Mailboxes::new(options.shards);

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
+use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::EXTENSION_REQUESTS_MAX;
 use cartwheel::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
-use cartwheel::message::hello::VersionRange;
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReadPriority, StoreError};
@@ -335,10 +335,8 @@ pub enum StartError {
     /// The node was force-removed, or its store is an outdated copy.
     #[error("{0}")]
     RefusedStore(String),
-    #[error(
-        "cluster version {active} is active, and this program speaks versions {spoken}: start a program that speaks version {active}"
-    )]
-    Version { active: u16, spoken: VersionRange },
+    #[error(transparent)]
+    Version(#[from] UnsupportedCluster),
     /// The store can't be read.
     #[error(transparent)]
     Store(#[from] StoreError),

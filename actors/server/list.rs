@@ -140,7 +140,6 @@ pub async fn list_page(
     wait: Duration,
 ) -> Result<Listed, RequestError> {
     list.cursor = secret.open_cursor(&list.cursor)?;
-    let has_batches = ring.active_version() >= ReplicaLists::SINCE;
     let mut listing = Listing::begin(ring, peers.own(), &list, clock.now(), wait)?;
     let mut in_flight = FuturesUnordered::new();
     let mut batches = BTreeMap::<NodeId, Vec<ReplicaList>>::new();
@@ -151,8 +150,7 @@ pub async fn list_page(
                 return Ok(Listed { next: secret.seal_cursor(&listed.next), ..listed });
             }
             ListingStep::Failed(error) => return Err(error),
-            ListingStep::Ask(owner, list) if has_batches => batches.entry(owner).or_default().push(list),
-            ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, vec![list], wait)),
+            ListingStep::Ask(owner, list) => batches.entry(owner).or_default().push(list),
             ListingStep::Wait(until) => {
                 for (owner, lists) in std::mem::take(&mut batches) {
                     in_flight.push(ask(&peers, owner, lists, wait));

@@ -14,7 +14,7 @@ use cartwheel::time::WallTime;
 
 use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
-use crate::frames::{COMPRESSION_SINCE, Closed, Compressor, RELAYED_LENS, RelayStore, packed};
+use crate::frames::{Closed, Compressor, RELAYED_LENS, RelayStore, packed};
 
 /// The items for peers that a coordinator collects during a burst, to be sent in frames of limited size.
 #[derive(Debug, Default)]
@@ -57,9 +57,6 @@ impl PeerBatches {
     /// Shortens what goes to remote zones: compresses each value, and sends each record to a zone only once. Returns the
     /// bytes that the compression has saved, and those that the relays have saved.
     pub fn shorten(&mut self, node: NodeId, ring: &Ring, ranking: &Ranking, relayed: &RelayStore) -> (u64, u64) {
-        if ring.active_version() < COMPRESSION_SINCE {
-            return (0, 0);
-        }
         let (layout, mut compressor) = (ring.layout(), Compressor::default());
         // The copies of one record share their buffer. Its address differs between runs, so it must not decide any order.
         let (mut groups, mut group_of) = (Vec::<Vec<(NodeId, &mut Bytes)>>::new(), BTreeMap::new());

@@ -78,13 +78,11 @@ impl Options {
             Some(policy) => policy,
             None => database::create(&client, server.database()).await?,
         };
-        let cluster_version = client.cluster().await?.version;
         let mut report = Report::start(&policy.name, expected_keys);
         let importer = Importer {
             server,
             bucket: client.bucket(&policy.name),
             policy,
-            cluster_version,
             concurrency: self.concurrency.into(),
             report: &mut report,
             changed: Vec::new(),

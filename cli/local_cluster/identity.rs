@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use cartwheel::config::founding_version_as_toml;
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::node::ClusterId;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -104,7 +104,7 @@ impl Identity {
             secret: format!("{:032x}", rand::random::<u128>()),
             nodes,
             port,
-            founding_version: Some(PROTOCOL_VERSIONS.max),
+            founding_version: Some(CLUSTER_VERSIONS.max),
         }
     }
 

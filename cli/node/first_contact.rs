@@ -5,8 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, TlsMode, TlsSection, founding_version_as_toml, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_client::{Client, ClientBuilder, Error, Tls};
 use tokio::time::sleep;
 
@@ -30,6 +32,8 @@ pub enum Asking {
     /// Retry until a seed replies or a signal arrives, because containers start in any order.
     Patiently,
 }
+
+type SeedReply = Result<FoundingDescription, UnsupportedCluster>;
 
 /// The reply of a seed, which is not saved yet.
 pub struct FirstContact {
@@ -138,19 +142,25 @@ async fn ask(seeds: &str, tls: Option<&Tls>, asking: Asking) -> Result<FoundingD
             };
         }
     }
-    asked.map_err(|cause| {
-        let (seed, cause) = (seeds.to_owned(), Box::new(cause));
-        Failure::from(ServeError::Seed { seed, cause })
-    })
+    match asked {
+        Ok(Ok(founding)) => Ok(founding),
+        Ok(Err(unsupported)) => Err(ServeError::Start(unsupported.into()).into()),
+        Err(cause) => Err(ServeError::Seed { seed: seeds.to_owned(), cause: Box::new(cause) }.into()),
+    }
 }
 
-async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<FoundingDescription, Error> {
+async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<SeedReply, Error> {
     let builder = Client::builder().endpoints(listed(seeds));
     let client = tls.cloned().into_iter().fold(builder, ClientBuilder::tls).build().await?;
-    client.ask(&Founding {}).await
+    let founding = client.ask(&Founding {}).await?;
+    // A node that may not ask learns the version from its first peer, but has a store by then.
+    if client.cluster().await.is_ok_and(|cluster| cluster.version < CLUSTER_VERSIONS.min) {
+        return Ok(Err(UnsupportedCluster::Version1));
+    }
+    Ok(Ok(founding))
 }
 
-fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {
+fn is_unanswered(asked: &Result<SeedReply, Error>) -> bool {
     matches!(asked, Err(Error::Unreachable { .. } | Error::TimedOut { .. }))
 }
 

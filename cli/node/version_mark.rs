@@ -1,38 +1,44 @@
 //! The active cluster version, in the name of an empty file of the data directory.
 //!
-//! The store has the version too, but opening RocksDB changes files. By the mark, a program that is too old leaves the
-//! directory untouched.
+//! The store has the version too, but opening RocksDB changes files. By the mark, a program that is too old or too new
+//! leaves the directory untouched. A store without a mark has version 1.
 
 use std::convert::Infallible;
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
+use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, StorageKind};
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_actors::node::{Node, StartError};
-
-const PREFIX: &str = "cartwheel.version-";
+use cartwheel_storage::{VERSION_MARK, holds_store};
 
 pub fn check(directory: &Path) -> Result<(), StartError> {
     // An unreadable directory is reported when the store is opened.
-    let files = fs::read_dir(directory).into_iter().flatten().flatten();
-    match files.filter_map(|file| file.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok()).max() {
-        Some(active) if active > PROTOCOL_VERSIONS.max => {
-            Err(StartError::Version { active, spoken: PROTOCOL_VERSIONS })
-        }
-        _ => Ok(()),
+    let Ok(files) = fs::read_dir(directory) else {
+        return Ok(());
+    };
+    let marks = files.flatten().filter_map(|file| file.file_name().to_str()?.strip_prefix(VERSION_MARK)?.parse().ok());
+    match marks.max() {
+        Some(active) => Ok(UnsupportedCluster::check(active, CLUSTER_VERSIONS)?),
+        None if holds_store(directory) => Err(UnsupportedCluster::Version1.into()),
+        None => Ok(()),
     }
 }
 
-/// Marks each version after the first, which every program speaks.
+/// Marks each version after the one with which the store was created.
 pub async fn keep(node: &Node, config: &Config) -> Infallible {
-    let mut version = if config.storage.kind == StorageKind::Memory { u16::MAX } else { 1 };
+    let mut version = if config.storage.kind == StorageKind::Memory { u16::MAX } else { CLUSTER_VERSIONS.min };
     loop {
         version = node.version_after(version).await;
-        if let Err(error) = fs::write(Path::new(&config.node.data_dir).join(format!("{PREFIX}{version}")), "") {
+        if let Err(error) = mark(config.node.data_dir.as_ref(), version) {
             tracing::warn!(%error, version, "could not mark the data directory with the active version");
         }
     }
+}
+
+fn mark(directory: &Path, version: u16) -> io::Result<()> {
+    fs::write(directory.join(format!("{VERSION_MARK}{version}")), "")
 }
 
 #[cfg(test)]
@@ -40,12 +46,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_mark_of_a_newer_version_refuses_the_start() {
+    fn a_store_without_a_mark_or_with_that_of_a_newer_version_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        for version in [PROTOCOL_VERSIONS.max, PROTOCOL_VERSIONS.max + 1] {
-            assert!(check(directory.path()).is_ok());
-            fs::write(directory.path().join(format!("{PREFIX}{version}")), "").unwrap();
+        let path = directory.path();
+        assert!(check(path).is_ok());
+        fs::write(path.join("CURRENT"), "").unwrap();
+        assert!(matches!(check(path), Err(StartError::Version(UnsupportedCluster::Version1))));
+        for version in CLUSTER_VERSIONS.min..=CLUSTER_VERSIONS.max {
+            mark(path, version).unwrap();
+            assert!(check(path).is_ok());
         }
-        assert!(matches!(check(directory.path()), Err(StartError::Version { .. })));
+        mark(path, CLUSTER_VERSIONS.max + 1).unwrap();
+        assert!(matches!(check(path), Err(StartError::Version(UnsupportedCluster::TooNew { .. }))));
     }
 }

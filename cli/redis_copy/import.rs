@@ -34,7 +34,6 @@ pub struct Importer<'a> {
     pub server: Server,
     pub bucket: Bucket,
     pub policy: Policy,
-    pub cluster_version: u16,
     pub concurrency: usize,
     pub report: &'a mut Report,
     /// The keys of this page that have changed between two commands, and must be read again.
@@ -123,9 +122,6 @@ impl Importer<'_> {
                 }
                 Some(of) if of != Type::String && !self.policy.is_linearizable() => {
                     self.report.leave_out(&key, Reason::NotLinearizable, name);
-                }
-                Some(of) if of.since() > self.cluster_version => {
-                    self.report.leave_out(&key, Reason::ClusterVersion, name);
                 }
                 Some(of) => found.push(Found { key, of, len: 0, weight: 0 }),
             }

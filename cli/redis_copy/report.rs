@@ -22,7 +22,6 @@ pub enum Reason {
     KeyLength,
     FieldExpiries,
     NotLinearizable,
-    ClusterVersion,
     Malformed,
     Changing,
     /// The only reason that leaves a copy complete, because the source lacks the key too.
@@ -37,7 +36,6 @@ impl Reason {
             Self::KeyLength => "empty or too long key",
             Self::FieldExpiries => "hash with expiries of fields",
             Self::NotLinearizable => "collection, which needs a linearizable bucket",
-            Self::ClusterVersion => "list or sorted set, which needs `cartwheel cluster upgrade`",
             Self::Malformed => "malformed collection",
             Self::Changing => "changed during each try to read it",
             Self::Gone => "deleted or expired during the copy",

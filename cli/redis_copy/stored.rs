@@ -45,11 +45,6 @@ impl Type {
         if self == Self::String { String::new() } else { format!("{CONTENT_TYPE}{}", self.name()) }
     }
 
-    /// The first cluster version whose Redis port has this type.
-    pub fn since(self) -> u16 {
-        if matches!(self, Self::List | Self::SortedSet) { 2 } else { 1 }
-    }
-
     fn is_map(self) -> bool {
         matches!(self, Self::Hash | Self::SortedSet)
     }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: cartwheel
 description: A Cartwheel cluster with TLS
-version: 1.1.1
-appVersion: 1.1.1
+version: 1.2.0
+appVersion: 1.2.0
 kubeVersion: ">=1.31.0-0"

@@ -24,7 +24,6 @@ mod database;
 mod describe;
 mod errors;
 mod keyspace;
-mod known_scripts;
 mod large_collections;
 mod lua_runner;
 mod notifications;

@@ -66,7 +66,6 @@ impl RespServer {
             started: tokio::time::Instant::now(),
             commit_queues: Default::default(),
             script_cache: Default::default(),
-            known_scripts: Default::default(),
             stats: Default::default(),
             database_sizes: Default::default(),
             clients: Default::default(),

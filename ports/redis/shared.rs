@@ -14,7 +14,6 @@ use tokio::time::Instant;
 
 use crate::clients::Client;
 use crate::commit_queue::CommitQueues;
-use crate::known_scripts::KnownScripts;
 use crate::lua_runner::LuaRunner;
 use crate::script_cache::{CachedScript, ScriptCache};
 use crate::stats::Stats;
@@ -29,7 +28,6 @@ pub struct Shared {
     pub lua: LuaRunner,
     pub commit_queues: Arc<Locked<CommitQueues>>,
     pub script_cache: Locked<ScriptCache>,
-    pub known_scripts: KnownScripts,
     pub stats: Locked<Stats>,
     pub database_sizes: Locked<DatabaseSizes>,
     /// The open connections, by their ids.

@@ -21,7 +21,7 @@ pub struct User {
     pub old_password: Option<(PasswordHash, u32)>,
     /// Roles by the name of the bucket, or by `*`.
     pub roles: BTreeMap<String, Role>,
-    /// The ids of the user's access keys. Needs cluster version 2.
+    /// The ids of the user's access keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub access_keys: Vec<String>,
 }

@@ -8,12 +8,10 @@ use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
-use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, BUCKETS_MAX_OF_VERSION_1, COMMAND_IDS_MAX, PLAIN_NAME_LEN_MAX};
+use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
 use crate::message::client::{BucketEdit, JobKind, JobsChange, Query, RequestError, Transact};
 use crate::node::NodeId;
-use crate::redis::Script;
 use crate::ring::Ring;
-use crate::table::TABLES_SINCE;
 use crate::time::WallTime;
 use crate::version::FeedTime;
 
@@ -103,7 +101,6 @@ impl Ring {
         self.check_room_for_a_bucket()?;
         epoch.metadata.check_room_for_schema(None, &bucket)?;
         self.check_database(&bucket)?;
-        self.require_version_of(&bucket)?;
         let keyspace = self.keyspace_for(&bucket)?;
         bucket.keyspace = keyspace.unless_named_by(bucket.n);
         self.check_overlap(&bucket)?;
@@ -119,9 +116,8 @@ impl Ring {
 
     /// The buckets that come and go with other buckets don't count.
     pub(super) fn check_room_for_a_bucket(&self) -> Result<(), RequestError> {
-        let limit = if self.active_version() >= TABLES_SINCE { BUCKETS_MAX } else { BUCKETS_MAX_OF_VERSION_1 };
-        if self.buckets().filter(|bucket| !bucket.is_derived()).count() >= limit {
-            return Err(RequestError::BadBucket { cause: format!("limit of {limit} buckets reached") });
+        if self.buckets().filter(|bucket| !bucket.is_derived()).count() >= BUCKETS_MAX {
+            return Err(RequestError::BadBucket { cause: format!("limit of {BUCKETS_MAX} buckets reached") });
         }
         Ok(())
     }
@@ -147,9 +143,6 @@ impl Ring {
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
     pub fn with_jobs(&self, change: JobsChange) -> Result<Option<Epoch>, RequestError> {
-        if change.kind == JobKind::Index {
-            self.require_version(TABLES_SINCE, "the job `index`")?;
-        }
         let (epoch, jobs) = (&self.layout.state().epoch, self.job_settings().changed(change));
         Ok((jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs)))
     }
@@ -221,7 +214,6 @@ impl Ring {
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
             epoch.metadata.check_room_for_schema(Some(bucket), next)?;
             self.check_database(next)?;
-            self.require_version_of(next)?;
             if sets_levels {
                 self.check_overlap(next)?;
             }
@@ -241,28 +233,6 @@ impl Ring {
             metadata.follow_table(Some(bucket), next.as_ref());
             metadata.buckets.extend(next);
         })))
-    }
-
-    pub(super) fn require_version_of(&self, bucket: &Bucket) -> Result<(), RequestError> {
-        if bucket.table.is_some() {
-            self.require_version(TABLES_SINCE, "a DynamoDB table")?;
-        }
-        if bucket.name.len() > PLAIN_NAME_LEN_MAX {
-            self.require_version(TABLES_SINCE, "a bucket name of over 64 characters")?;
-        }
-        if bucket.partitioned {
-            self.require_version(Query::SINCE, "a partitioned bucket")?;
-        }
-        if bucket.name == SCRIPTS_BUCKET {
-            self.require_version(Script::SINCE, "a bucket of Redis scripts")?;
-        }
-        if bucket.redis_atomicity != RedisAtomicity::default() {
-            self.require_version(Transact::SINCE, "a Redis atomicity")?;
-        }
-        if bucket.holds_transactions() {
-            self.require_version(Transact::SINCE, "a bucket of transaction records")?;
-        }
-        Ok(())
     }
 
     /// `next` with a round floor above all rounds so far, if `next` has a new linearizable bucket or asks for a higher

@@ -33,4 +33,5 @@ pub use reidentify::{ReidentifyError, reidentify};
 pub use removal::RemovalError;
 pub use replication::{TooFewMembers, check_guarantees};
 pub use stage::StageError;
+pub use upgrade::UnsupportedCluster;
 pub use voter::{EpochVote, VOTE_KEY, Voter};

@@ -58,7 +58,6 @@ impl Ring {
         bucket: &str,
         replication: &Replication,
     ) -> Result<Option<Epoch>, RequestError> {
-        self.require_version(Keyspace::SINCE, "a change of replication")?;
         replication.check().map_err(|error| RequestError::LayoutRefused { cause: error.to_string() })?;
         let keyspace = self.bucket(bucket)?.keyspace();
         let epoch = &self.layout.state().epoch;
@@ -93,7 +92,6 @@ impl Ring {
         let Some(wanted) = bucket.keyspace else {
             return Ok(bucket.keyspace());
         };
-        self.require_version(Keyspace::SINCE, "the keyspace of a bucket")?;
         let state = self.layout.state();
         let mut used = self.keyspaces();
         for epoch in state.former.iter().chain([&state.epoch]) {

@@ -9,7 +9,6 @@ use crate::layout::{Epoch, KeyspaceLayout, Metadata};
 use crate::limits::{DELETED_BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin, Transact};
 use crate::ring::Ring;
-use crate::table::TABLES_SINCE;
 use crate::time::WallTime;
 use crate::version::Generation;
 
@@ -92,9 +91,6 @@ impl Ring {
             }
         }
         self.add_omitted(begin, &mut next)?;
-        if begin.users.iter().any(|user| !user.access_keys.is_empty()) {
-            self.require_version(TABLES_SINCE, "an access key")?;
-        }
         next.users.import(&begin.users, next.revision.saturating_add(1))?;
 
         if next == epoch.metadata && keyspaces == epoch.keyspaces {
@@ -108,7 +104,6 @@ impl Ring {
         if begin.omitted.is_empty() {
             return Ok(());
         }
-        self.require_version(Transact::SINCE, "a backup with intents")?;
         let mut known = BTreeSet::from_iter(next.deleted.iter().copied());
         known.extend(self.buckets().map(|bucket| bucket.id));
         known.extend(next.buckets.iter().map(|bucket| bucket.id));
@@ -125,9 +120,6 @@ impl Ring {
     fn restored_keyspaces(&self, begin: &RestoreBegin) -> Result<BTreeMap<Keyspace, KeyspaceLayout>, RequestError> {
         let mut keyspaces = self.layout.state().epoch.keyspaces.clone();
         for bucket in &begin.buckets {
-            if bucket.keyspace.is_some() {
-                self.require_version(Keyspace::SINCE, "the keyspace of a bucket")?;
-            }
             if bucket.keyspace().initial_n() != bucket.n {
                 let layout = KeyspaceLayout { replication: Replication::Total(bucket.n), owners: Vec::new() };
                 keyspaces.entry(bucket.keyspace()).or_insert(layout);
@@ -153,7 +145,6 @@ impl Ring {
             let is_same = **known == bucket.with_n(known.n);
             return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
-        self.require_version_of(bucket)?;
         let bad = |cause| RequestError::BadBucket { cause };
         if bucket.id.is_partitioned() != bucket.partitioned {
             let name = &bucket.name;

@@ -7,7 +7,6 @@ use crate::bucket::Bucket;
 use crate::entropy::Entropy;
 use crate::keyspace::Keyspace;
 use crate::layout::Epoch;
-use crate::message::client::Transact;
 use crate::ring::Ring;
 use crate::transaction::Plan;
 
@@ -17,7 +16,7 @@ impl Ring {
     pub fn with_transaction_buckets(&self, mut next: Epoch, entropy: &mut dyn Entropy) -> Epoch {
         let metadata = &mut next.metadata;
         // Until a restore ends, the cluster must equal its backup.
-        if metadata.version < Transact::SINCE || metadata.restoring.is_some() {
+        if metadata.restoring.is_some() {
             return next;
         }
         let mut keyspaces = BTreeSet::new();

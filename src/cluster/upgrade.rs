@@ -5,8 +5,35 @@ use std::collections::BTreeMap;
 
 use crate::layout::Epoch;
 use crate::message::client::RequestError;
+use crate::message::hello::{CLUSTER_VERSIONS, VersionRange};
 use crate::node::NodeId;
 use crate::ring::Ring;
+
+/// A cluster version in which a program can't be a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnsupportedCluster {
+    #[error(
+        "cluster version {active} is active, and this program speaks versions {spoken}: start a program that speaks version {active}"
+    )]
+    TooNew { active: u16, spoken: VersionRange },
+    #[error(
+        "cluster version 1 is active, and this program needs version 2: run release 1.1 on all nodes, then `cartwheel cluster upgrade`, and start this program once `cartwheel cluster status` at this node shows version 2"
+    )]
+    Version1,
+}
+
+impl UnsupportedCluster {
+    /// Checks the active version of a cluster against the versions that a program speaks (COMPATIBILITY.md).
+    pub fn check(active: u16, spoken: VersionRange) -> Result<(), Self> {
+        if active < CLUSTER_VERSIONS.min {
+            return Err(Self::Version1);
+        }
+        if active > spoken.max {
+            return Err(Self::TooNew { active, spoken: VersionRange { min: CLUSTER_VERSIONS.min, ..spoken } });
+        }
+        Ok(())
+    }
+}
 
 impl Ring {
     /// The newest protocol version whose features may be used.

@@ -61,9 +61,6 @@ pub struct Ranking {
 }
 
 impl Ranking {
-    /// The cluster version from which nodes rank their peers.
-    pub const SINCE: u16 = 2;
-
     pub fn rank(&self, node: NodeId) -> Rank {
         self.ranks.get(&node).copied().unwrap_or_default()
     }

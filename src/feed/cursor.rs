@@ -71,7 +71,7 @@ pub struct Cursor {
     /// by fast clocks, would make even new cursors stale.
     kept_from: u32,
     /// For a watch with `from_now` that began without some member: the time in seconds since 1970 before which that
-    /// member's entries predate the watch. Needs cluster version 2.
+    /// member's entries predate the watch.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
     pub(super) ignores_before: Option<u32>,
 }

@@ -165,7 +165,7 @@ impl Excerpts<'_> {
         // if the replies reflect all data of the cluster. A horizon of zero skips nothing.
         cursor.has_all_unlogged = self.are_complete();
         cursor.horizon = if self.are_complete() { self.now.saturating_sub(self.grace) } else { 0 };
-        if !reads_all && !self.are_complete() && self.scope.ring.active_version() >= Ranking::SINCE {
+        if !reads_all && !self.are_complete() {
             // A missing member's logs will be read from their start, but the reader wants no earlier change.
             cursor.horizon = self.now.saturating_sub(self.grace);
             cursor.ignores_before = Some(cursor.horizon);

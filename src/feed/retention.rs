@@ -10,7 +10,6 @@ use bytes::Bytes;
 
 use super::block::{self, BlockKey};
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::Ranking;
 use crate::ring::Ring;
 use crate::store::{Batch, Family, Range, RangeRead, StoredKey, successor};
 use crate::time::WallTime;
@@ -87,10 +86,7 @@ impl Trim {
         };
         let bucket_end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
         let retention_ms = match ring.bucket_of(bucket) {
-            Some(bucket) if ring.active_version() >= Ranking::SINCE => {
-                bucket.feed_retention_ms + skip_logs_ms(bucket.feed_retention_ms)
-            }
-            Some(bucket) => bucket.feed_retention_ms,
+            Some(bucket) => bucket.feed_retention_ms + skip_logs_ms(bucket.feed_retention_ms),
             None if ring.is_deleted(bucket) => 0,
             // The node may not have heard of the bucket yet, so keep its entries.
             None => u64::MAX,

@@ -43,9 +43,6 @@ enum Piece<T> {
 }
 
 impl MetadataDelta {
-    /// The cluster version from which nodes send deltas.
-    pub const SINCE: u16 = 2;
-
     /// The delta from `base` to its successor; `None` if more than the metadata and the staged replication differ.
     pub fn between(base: &Epoch, next: &Epoch) -> Option<Self> {
         if next.number != base.number || next.after != base.revision() {

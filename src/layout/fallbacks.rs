@@ -12,9 +12,6 @@ use super::placement::PreferenceList;
 use crate::limits::N_DEFAULT;
 use crate::node::NodeId;
 
-/// The cluster version from which a layout may bound the fallbacks.
-const BOUNDED_SINCE: u16 = 2;
-
 /// A slice of a large cluster has one fallback for each zone, within these limits.
 const FALLBACKS_MIN: usize = 5;
 const FALLBACKS_MAX: usize = 8;
@@ -23,9 +20,13 @@ const FALLBACKS_MAX: usize = 8;
 type ZoneMembers<'a> = BTreeMap<&'a str, Vec<NodeId>>;
 
 impl Epoch {
-    /// The first epoch of a cluster that is founded with a cluster version.
+    /// The first epoch of a cluster that has this `cluster.founding_version`, which may be older than any that a node runs.
     pub fn founded(members: Vec<LayoutMember>, partition_bits: u8, version: u16) -> Self {
         let mut epoch = Self::first(members, partition_bits);
+        // An empty node of a cluster that was founded by release 1.0 must compute the owners that its peers have.
+        if version < epoch.metadata.version {
+            return epoch;
+        }
         epoch.metadata.version = version;
         epoch.fallbacks = epoch.fallbacks_beside(N_DEFAULT.into());
         if epoch.is_large() {
@@ -42,7 +43,7 @@ impl Epoch {
     /// The bound on the fallbacks of partitions with this many owners; `None` if it would leave out no member.
     pub(crate) fn fallbacks_beside(&self, owners: usize) -> Option<u8> {
         let fallbacks = self.zone_members().len().clamp(FALLBACKS_MIN, FALLBACKS_MAX);
-        let is_large = self.metadata.version >= BOUNDED_SINCE && self.members.len() > owners + fallbacks;
+        let is_large = self.members.len() > owners + fallbacks;
         is_large.then_some(fallbacks as u8)
     }
 

@@ -9,6 +9,7 @@ use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::key::BucketId;
 use crate::limits::DELETED_BUCKETS_MAX;
+use crate::message::hello::CLUSTER_VERSIONS;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
@@ -77,7 +78,7 @@ impl Default for Metadata {
             commands: Vec::new(),
             last_backup_ms: 0,
             // Founders of different builds must compute the same first layout, so only their configuration raises this.
-            version: 1,
+            version: CLUSTER_VERSIONS.min,
             round_floor_ms: 0,
             former_databases: BTreeSet::new(),
         }

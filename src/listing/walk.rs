@@ -12,11 +12,9 @@ use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::Ranking;
 use crate::key::PartitionId;
-use crate::limits::{
-    LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, LIST_REQUESTS_MAX, RETRY_AFTER_MS,
-};
+use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
 use crate::message::client::{List, Listed, RequestError};
-use crate::message::replica::{ReplicaList, ReplicaListed, ReplicaLists};
+use crate::message::replica::{ReplicaList, ReplicaListed};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::store::StoredKey;
@@ -185,9 +183,7 @@ impl Listing {
     /// about as many.
     fn read_ahead(&mut self) {
         let (sampled, keys) = self.sample;
-        let needed = if self.ring.active_version() < ReplicaLists::SINCE {
-            (self.wanted() * sampled).div_ceil(keys.max(1)).clamp(1, LIST_REQUESTS_MAX)
-        } else if sampled == 0 {
+        let needed = if sampled == 0 {
             1
         } else {
             // The sample may be two standard deviations too high, and a further round trip costs more than a few keys.

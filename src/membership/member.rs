@@ -171,7 +171,7 @@ pub struct Profile {
     pub low_disk: Option<DiskUsage>,
     /// The protocol versions that the node speaks.
     pub versions: VersionRange,
-    /// The node's round trips to the other zones. Since cluster version 2.
+    /// The node's round trips to the other zones.
     #[serde(default, skip_serializing_if = "Distances::is_empty")] // Only in maps.
     pub distances: Distances,
     /// In a large cluster: the neighbours to which the node is connected, in either direction.

@@ -48,7 +48,7 @@ pub enum AcceptorRequest {
     Read,
     /// Like `Read`, with the record.
     Fetch,
-    /// Like `Accept`, from cluster version 2. The box keeps every command of a replica small.
+    /// Like `Accept`. The box keeps every command of a replica small.
     AcceptWithOutcomes(Box<AcceptWithOutcomes>),
 }
 
@@ -170,7 +170,7 @@ pub struct PromisesRaised {
     pub rounds: Vec<(SliceId, Round)>,
     /// Whether the node's store is known to have lost writes.
     pub has_lost: bool,
-    /// `None` until cluster version 2 is active.
+    /// Always `Some`; the option is part of the message's format.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub recovered: Option<RecoveredPromises>,
 }

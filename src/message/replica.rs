@@ -145,7 +145,7 @@ pub struct ForwardItem {
     pub repeated: bool,
     /// The body of the client's frame.
     pub body: Bytes,
-    /// `Some(true)` if the sender can't reach the key's proposer, and the receiver can. Since cluster version 2.
+    /// `Some(true)` if the sender can't reach the key's proposer, and the receiver can.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
     pub relayed: Option<bool>,
 }
@@ -197,11 +197,6 @@ pub struct ReplicaListed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaLists {
     pub lists: Vec<ReplicaList>,
-}
-
-impl ReplicaLists {
-    /// The cluster version from which a listing sends this message.
-    pub const SINCE: u16 = 2;
 }
 
 /// The outcomes of the first lists, and of one at least. The replica stops once it has read enough for one page.

@@ -80,7 +80,7 @@ pub struct RecordsPull {
     pub clocks: Vec<SliceClock>,
     /// The cursor from the previous reply; empty to start at the first key.
     pub after: Bytes,
-    /// The stored key before which the pull ends, if it covers only a part of a large leaf. Needs cluster version 2.
+    /// The stored key before which the pull ends, if it covers only a part of a large leaf.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub until: Option<Bytes>,
 }

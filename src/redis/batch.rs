@@ -10,7 +10,6 @@ use super::table::Effect;
 use super::watched::Watched;
 use crate::bucket::{Bucket, RedisAtomicity};
 use crate::limits::TRANSACTION_KEYS_MAX;
-use crate::message::client::Transact;
 
 /// The commands that run together: those that have arrived in one pipeline, or those between `MULTI` and `EXEC`.
 #[derive(Clone, Debug, Default)]
@@ -57,13 +56,7 @@ impl Batch {
     }
 
     /// Places one command, or those of an `EXEC`. `allows_batches` is the setting `redis.multi_key_writes`.
-    pub fn placement(
-        &self,
-        watched: Option<&Watched>,
-        bucket: &Bucket,
-        version: u16,
-        allows_batches: bool,
-    ) -> Placement {
+    pub fn placement(&self, watched: Option<&Watched>, bucket: &Bucket, allows_batches: bool) -> Placement {
         if self.is_on_one_key(watched) {
             return Placement::ByKey;
         }
@@ -71,8 +64,6 @@ impl Batch {
         let needs_transaction = self.shapes.iter().any(Shape::needs_transaction);
         let cause = if !bucket.is_linearizable() {
             format!("the bucket {:?} is not linearizable", bucket.name)
-        } else if version < Transact::SINCE {
-            "transactions need cluster version 2: run `cartwheel cluster upgrade`".to_owned()
         } else if keys > TRANSACTION_KEYS_MAX {
             format!("{keys} keys are over the limit of {TRANSACTION_KEYS_MAX} for a transaction")
         } else if bucket.redis_atomicity == RedisAtomicity::Batch && !needs_transaction && watched.is_none() {
@@ -137,24 +128,22 @@ mod tests {
     use crate::cluster::default_database;
     use crate::redis::KeysCommand;
 
-    fn placed(name: &str, keys: usize, redis_atomicity: RedisAtomicity, version: u16) -> Placement {
+    fn placed(name: &str, keys: usize, redis_atomicity: RedisAtomicity) -> Placement {
         let mut batch = Batch::default();
         let arguments = Vec::from_iter((0..keys).map(|key| key.to_string().into()));
         let shape = KeysCommand::named(name.as_bytes()).unwrap().plan(&arguments, &mut batch.calls).unwrap();
         batch.shapes.push(shape);
-        batch.placement(None, &Bucket { redis_atomicity, ..default_database(0) }, version, true)
+        batch.placement(None, &Bucket { redis_atomicity, ..default_database(0) }, true)
     }
 
     #[test]
     fn a_command_runs_key_by_key_only_if_it_can_and_the_database_allows_it() {
         use RedisAtomicity::{Batch, Strict, Transaction};
-        assert_eq!(placed("del", 1, Strict, 2), Placement::ByKey);
-        assert_eq!(placed("del", 100, Transaction, 2), Placement::Transaction);
-        assert_eq!(placed("del", 101, Transaction, 2), Placement::ByKey);
-        assert_eq!(placed("del", 2, Transaction, 1), Placement::ByKey);
-        assert_eq!(placed("del", 2, Batch, 2), Placement::ByKey);
-        assert_eq!(placed("rename", 2, Batch, 2), Placement::Transaction);
-        assert!(matches!(placed("del", 101, Strict, 2), Placement::Refused(_)));
-        assert!(matches!(placed("rename", 2, Transaction, 1), Placement::Refused(_)));
+        assert_eq!(placed("del", 1, Strict), Placement::ByKey);
+        assert_eq!(placed("del", 100, Transaction), Placement::Transaction);
+        assert_eq!(placed("del", 101, Transaction), Placement::ByKey);
+        assert_eq!(placed("del", 2, Batch), Placement::ByKey);
+        assert_eq!(placed("rename", 2, Batch), Placement::Transaction);
+        assert!(matches!(placed("del", 101, Strict), Placement::Refused(_)));
     }
 }

@@ -17,7 +17,6 @@ mod hashes;
 mod items;
 mod key;
 mod keys;
-mod known_scripts;
 mod last_writer;
 mod lists;
 mod moves;

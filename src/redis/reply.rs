@@ -24,7 +24,7 @@ pub enum Reply {
     /// Names and values in turn, which RESP3 sends as an array of pairs.
     Pairs(Vec<Reply>),
     Push(Vec<Reply>),
-    /// The text of a float, which RESP2 sends as a bulk string. Since cluster version 2.
+    /// The text of a float, which RESP2 sends as a bulk string.
     Double(String),
 }
 

@@ -26,9 +26,6 @@ pub struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
-    /// The cluster version that has added Lua.
-    pub const SINCE: u16 = 2;
-
     /// `call` has the arguments of `EVAL`.
     pub fn of(call: &'a Call, is_read_only: bool) -> Result<Self, Failure> {
         Ok(Self { is_read_only, ..Self::split(call.arguments())? })

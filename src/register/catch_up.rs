@@ -36,9 +36,6 @@ struct Progress {
 }
 
 impl CatchUp {
-    /// The cluster version from which owners report [`RecoveredPromises`].
-    pub const SINCE: u16 = 2;
-
     /// `rounds` are from [`Replica::take_due_catch_ups`](crate::replica::Replica::take_due_catch_ups) at `proposer`, for
     /// the stage of `layout`.
     pub fn new(proposer: NodeId, layout: &Layout, rounds: Vec<(SliceId, Round)>) -> Self {

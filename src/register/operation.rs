@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::item::{ItemApplied, ItemChange, ItemEffect, ItemUse};
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Expiry, RequestError, Sibling, Transact};
+use crate::message::client::{Expiry, RequestError, Sibling};
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep};
 use crate::message::{Kind, decode, encode};
 use crate::redis::{Commands, CommandsRun, Effect, Failure, Reply, integer};
@@ -173,16 +173,12 @@ impl Operation {
         }
     }
 
-    /// Refuses transactions and Redis commands of a cluster version that is not active, with `VersionInactive`.
+    /// Refuses Redis commands of a cluster version that is not active, with `VersionInactive`.
     pub fn require_version(&self, ring: &Ring) -> Result<(), RequestError> {
-        match &self.change {
-            Change::Commands(commands) => {
-                for call in &commands.calls {
-                    ring.require_version(call.since(), call.name())?;
-                }
+        if let Change::Commands(commands) = &self.change {
+            for call in &commands.calls {
+                ring.require_version(call.since(), call.name())?;
             }
-            Change::Transaction(_) => ring.require_version(Transact::SINCE, "a transaction")?,
-            _ => {}
         }
         Ok(())
     }

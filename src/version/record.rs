@@ -35,7 +35,7 @@ pub struct Extras {
     pub value_type: u64,
     /// In a linearizable bucket, the version of the value and the dedup entries. The box keeps other versions small.
     pub register: Option<Box<Bytes>>,
-    /// Only in a register, from cluster version 2.
+    /// Only in a register.
     pub unresolved: Option<Box<Unresolved>>,
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::store::{Batch, Family, Identity, OLDEST_STORE_FORMAT, STORE_FORMAT, StoreError};
 
 use crate::OpenError;
@@ -24,10 +25,13 @@ const LOCK_FILE: &str = "cartwheel.lock";
 /// RocksDB's pointer to its newest manifest: without this file there is no database.
 const CURRENT_FILE: &str = "CURRENT";
 
+/// The start of the name of an empty file, which ends with a cluster version that was active in this directory.
+pub const VERSION_MARK: &str = "cartwheel.version-";
+
 /// Files that may exist before the database: our lock, the directory of a new ext4 volume, and the files
 /// that RocksDB writes before `CURRENT`.
-const BEFORE_CREATION: [&str; 8] =
-    [LOCK_FILE, PREFIX, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
+const BEFORE_CREATION: [&str; 9] =
+    [LOCK_FILE, PREFIX, VERSION_MARK, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
 
 /// Whether a directory holds a store, even a damaged one.
 pub fn holds_store(path: &Path) -> bool {
@@ -65,10 +69,15 @@ pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
     let failed = |source| OpenError::Io { path: path.to_owned(), source };
     create(path, OWNER_ONLY).map_err(failed)?;
     let lock = lock(path)?;
-    match foreign_file(path).map_err(failed)? {
-        None => Ok(lock),
-        Some(file) => Err(OpenError::NotAStore { path: path.to_owned(), file }),
+    if let Some(file) = foreign_file(path).map_err(failed)? {
+        return Err(OpenError::NotAStore { path: path.to_owned(), file });
     }
+    if !holds_store(path) {
+        // The mark is durable before the store exists, since a store without a mark counts as one of cluster version 1.
+        File::create(path.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min))).map_err(failed)?;
+        File::open(path).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    }
+    Ok(lock)
 }
 
 /// Creates a directory and syncs every changed parent directory. Otherwise a power cut could lose the new directory,

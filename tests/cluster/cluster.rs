@@ -79,7 +79,7 @@ pub fn with_nodes<F: Future<Output = ()>>(nodes: usize, test: impl FnOnce(Cluste
     with_clocks(&vec![0; nodes], test);
 }
 
-/// The same, with a node for each of these newest protocol versions. Only such a cluster begins with version 1.
+/// The same, with a node for each of these newest protocol versions. Only such a cluster has founding version 1.
 pub fn with_versions<F: Future<Output = ()>>(newest: &[u16], test: impl FnOnce(Cluster) -> F) {
     NEWEST_VERSIONS.set(newest.to_vec());
     with_nodes(newest.len(), test);
@@ -172,10 +172,10 @@ impl Cluster {
         (started.await.unwrap(), said)
     }
 
-    /// Why a node that speaks only version 1 does not start on the store of the first node.
+    /// Why a node that speaks no version after 2 does not start on the store of the first node.
     pub async fn refusal_of_stored_layout(&self) -> StartError {
         let (config, store) = (config(0, &self.network.ports, ""), Arc::clone(&self.stores[0]));
-        NEWEST_VERSIONS.set(vec![1]);
+        NEWEST_VERSIONS.set(vec![2]);
         let clock = WrongClock(MonotonicClock::new(), 0);
         let started = start_node(config, Arc::clone(&self.network), store, clock, Vec::new(), local(), panicking());
         started.await.err().expect("the node does not start")

@@ -2,8 +2,8 @@
 
 use crate::cases::dynamodb::{
     disabled_time_to_live, indexer_with_a_hung_disk, lagging_index, large_outcomes, late_removals, moves_behind_a_page,
-    paused_indexer, retries, retry_after_a_native_write, retry_at_a_node_with_the_deleted_table,
-    retry_at_an_outdated_node, rolling_restart, token_after_a_truncation, writes_without_entries,
+    paused_indexer, retries, retry_after_a_native_write, retry_at_a_node_with_the_deleted_table, rolling_restart,
+    token_after_a_truncation, writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -50,11 +50,6 @@ fn health_names_a_lagging_index_until_its_indexer_has_caught_up() {
 #[test]
 fn a_paused_indexer_repairs_nothing_while_writes_index_their_own_items() {
     assert_clean(paused_indexer);
-}
-
-#[test]
-fn a_node_that_has_missed_the_activation_does_not_refuse_the_retry_of_a_new_table() {
-    assert_clean(retry_at_an_outdated_node);
 }
 
 #[test]

@@ -12,8 +12,3 @@ fn only_commands_that_involve_an_expiry_need_agreeing_clocks() {
 fn a_database_passes_to_another_bucket_only_once_no_node_serves_the_old_one() {
     assert_clean(redis::database_of_another_bucket);
 }
-
-#[test]
-fn only_the_known_scripts_run_until_cluster_version_2_is_active() {
-    assert_clean(redis::activation_of_lua);
-}

@@ -23,8 +23,7 @@ pub enum Feature {
     Cache,
     /// Gets, compare-and-sets, increments and leases in a linearizable bucket.
     Registers,
-    /// Transactions and snapshot reads of a bank and of lists, and queries; with `Registers`, transactions on these too. They
-    /// are refused until cluster version 2 is active.
+    /// Transactions and snapshot reads of a bank and of lists, and queries; with `Registers`, transactions on these too.
     Transactions,
     /// Readers keep copies of buckets by their change feeds.
     Feeds,
@@ -40,7 +39,7 @@ pub enum Feature {
     /// With `Transactions`, scripts and `MULTI` also append to keys of every Redis type.
     Redis,
     /// Clients of the DynamoDB API write and read tables with indexes, which operators change; with `Expiry`, also their
-    /// time to live. With `Users`, operators change access keys. All this is refused until cluster version 2 is active.
+    /// time to live. With `Users`, operators change access keys.
     DynamoDb,
     /// Nodes restart with an old or a new version, and with either of two secrets; operators run `cluster upgrade`.
     Upgrade,
@@ -64,7 +63,7 @@ pub enum Feature {
     Cancel,
     /// Four or five founding members instead of three, so that there are fallbacks.
     Fallbacks,
-    /// Nine to twelve founding members. From cluster version 2 on, so many make a large cluster, with bounded fallbacks
+    /// Nine to twelve founding members. So many make a large cluster, with bounded fallbacks
     /// and links on demand.
     ManyNodes,
     /// One founding member instead of three. With layout changes, a second node replaces or joins the first.

@@ -11,7 +11,10 @@ use crate::version::Generation;
 
 /// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
 /// long as rolling upgrades need the old version.
-pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
+/// The cluster versions in which this build can be a node. Clients may still speak protocol version 1.
+pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: 2, ..PROTOCOL_VERSIONS };
 
 /// Protocol versions, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use cartwheel::auth::Users;
 use cartwheel::config::{Config, founding_version_as_toml, host_of};
 use cartwheel::layout::partitions_for;
 use cartwheel::message::client::MemberDescription;
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::node::NodeId;
 use clap::{Args, ValueHint};
 
@@ -91,7 +91,7 @@ impl Init {
     fn founders(&self, data: &Path, secret: &str) -> Vec<Founder> {
         let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
         let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
-        let version = founding_version_as_toml(Some(PROTOCOL_VERSIONS.max));
+        let version = founding_version_as_toml(Some(CLUSTER_VERSIONS.max));
         let nodes = self.expected_nodes.unwrap_or(0).max(u32::try_from(members.len()).unwrap_or(u32::MAX));
         let ring = match partitions_for(nodes) {
             partitions if partitions == partitions_for(1) => String::new(),

@@ -10,7 +10,6 @@ use cartwheel::redis::{Failure, Reply, is, printable, time_reply};
 use super::{NO_LOGIN, Session};
 use crate::clients::Client;
 use crate::describe;
-use crate::known_scripts::Loaded;
 
 impl Session<'_> {
     /// Answers a command that reads and writes no key. `name` is in lower case.
@@ -130,9 +129,5 @@ impl Session<'_> {
         }
         self.client.state.lock().name = String::from_utf8_lossy(name).into_owned();
         Ok(())
-    }
-
-    pub(super) fn load_known_script(&self, text: &[u8]) -> Result<Loaded, Failure> {
-        self.shared.known_scripts.load(text).inspect_err(|_| self.count_refusal("eval"))
     }
 }

@@ -33,7 +33,7 @@ use crate::notifications::Subscriptions;
 use crate::output::Output;
 use crate::shared::Shared;
 use crate::table::{self, Allowed, Command, Handling};
-use crate::{known_scripts, unsupported};
+use crate::unsupported;
 use transaction::Transaction;
 
 /// The time limit of a batch. It is below the five seconds after which client libraries send a command again.
@@ -231,8 +231,8 @@ impl<'a> Session<'a> {
                 let reply = Box::pin(self.local(command.name, &words[1..])).await.unwrap_or_else(Reply::Error);
                 self.add(Ok(Shape::Ready(reply)));
             }
-            Handling::Script(form) if self.has_lua() => Box::pin(self.accept_script(form, words)).await,
-            Handling::Key(_) | Handling::Keys(_) | Handling::Script(_) | Handling::Memory => {
+            Handling::Script(form) => Box::pin(self.accept_script(form, words)).await,
+            Handling::Key(_) | Handling::Keys(_) | Handling::Memory => {
                 if let Some(batch) = self.plan(&command, words) {
                     Box::pin(self.accept_atomic(command.name, batch)).await;
                 }
@@ -364,21 +364,13 @@ impl<'a> Session<'a> {
                     .plan(arguments, calls)
                     .unwrap_or_else(|failure| Shape::Ready(Reply::Error(failure))));
             }
-            (Handling::Script(form), [script, arguments @ ..]) if !form.is_read_only => {
-                let known = &self.shared.known_scripts;
-                let name = if form.is_by_sha { known.find(script)? } else { self.load_known_script(script)?.command };
-                known_scripts::call_of(name, arguments)?
-            }
             (Handling::Memory, [usage, key] | [usage, key, _, _]) if is(usage, "usage") => {
                 (key.clone(), Call::new("memory:usage", Vec::new())?)
             }
             (Handling::Memory, [subcommand, ..]) => {
                 return Err(self.unknown_subcommand("memory", &printable(subcommand)));
             }
-            _ => {
-                self.count_refusal(command.name);
-                return Err("ERR Lua needs cluster version 2: run `cartwheel cluster upgrade`".into());
-            }
+            _ => return Err(Failure::arity(command.name)),
         };
         calls.push(call);
         Ok(Shape::One)

@@ -13,12 +13,13 @@ use cartwheel::redis::{
 use cartwheel_lua::sha1_hex;
 
 use super::{NO_LOGIN, Session};
-use crate::known_scripts::NO_SCRIPT;
 use crate::lua_runner::Admission;
 use crate::script_cache::{CachedScript, Reach};
 use crate::script_store::{self, Kind};
 use crate::table::ScriptForm;
 use crate::{errors, unsupported};
+
+const NO_SCRIPT: &str = "NOSCRIPT No matching script.";
 
 const HELP: [&str; 4] = ["EXISTS sha1 [sha1 ...]", "FLUSH [ASYNC|SYNC]", "KILL", "LOAD script"];
 
@@ -35,10 +36,6 @@ enum Probed {
 }
 
 impl Session<'_> {
-    pub(super) fn has_lua(&self) -> bool {
-        self.shared.gateway.ring().active_version() >= Script::SINCE
-    }
-
     /// Takes a command that runs a script. As in Redis, an error does not abort an open transaction.
     pub(super) async fn accept_script(&mut self, form: ScriptForm, words: Vec<Bytes>) {
         let words = self.count_words(words);
@@ -128,10 +125,6 @@ impl Session<'_> {
         if sha.len() != SHA_LEN || !sha.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return None;
         }
-        // A library may have loaded a known script before the activation of cluster version 2.
-        if let Some(text) = self.shared.known_scripts.text_of(&sha) {
-            return self.add_script(sha, &text, Kind::Evaluated).await.ok();
-        }
         let (text, kind) = script_store::fetch(self.shared, &sha).await?;
         let script = self.shared.scripts().insert(sha, &text);
         script.is_loaded.fetch_or(kind == Kind::Loaded, Relaxed);
@@ -167,7 +160,6 @@ impl Session<'_> {
     /// `SCRIPT subcommand [argument …]`
     pub(super) async fn script(&self, subcommand: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         match (&*subcommand.to_lowercase(), arguments) {
-            ("load", [text]) if !self.has_lua() => Ok(Reply::text(self.load_known_script(text)?.sha)),
             ("load", [text]) => {
                 let sha = sha1_hex(text);
                 // The cluster may have evicted a script that this node still has.
@@ -196,9 +188,6 @@ impl Session<'_> {
     }
 
     async fn has_script(&self, sha: &[u8]) -> Result<bool, Failure> {
-        if !self.has_lua() {
-            return Ok(self.shared.known_scripts.find(sha).is_ok());
-        }
         if tokio::time::Instant::now() >= self.deadline {
             return Err("TRYAGAIN the time is up: ask for fewer scripts at once".into());
         }

@@ -65,9 +65,8 @@ impl Session<'_> {
             return Ok(Ran::ByKey(batch));
         }
         let bucket = self.database(Access::Read).await?.bucket;
-        let (version, allows_batches) =
-            (self.shared.gateway.ring().active_version(), self.shared.config.multi_key_writes);
-        let mut placement = batch.placement(watched, &bucket, version, allows_batches);
+        let allows_batches = self.shared.config.multi_key_writes;
+        let mut placement = batch.placement(watched, &bucket, allows_batches);
         let batch = Arc::new(batch);
         if placement == Placement::Transaction {
             self.flush().await;

@@ -90,12 +90,10 @@ fn a_cancellation_leaves_the_new_fallbacks_as_former_holders() {
 }
 
 #[test]
-fn an_upgraded_cluster_bounds_its_fallbacks_at_the_next_commit() {
+fn a_cluster_of_release_1_0_bounds_its_fallbacks_at_the_next_commit() {
     let old = founded(16, 1);
-    let epoch = old.layout().state().epoch.revised(|metadata| metadata.version = 2);
-    let upgraded = old.with_layout(Layout::new(old.layout().state().next(epoch)));
-    assert!(!upgraded.layout().is_large());
-    let bounded = changed(&upgraded, &list(16, 1, None), Phase::Stable);
+    assert!(!old.layout().is_large() && old.active_version() == 2);
+    let bounded = changed(&old, &list(16, 1, None), Phase::Stable);
     assert!(bounded.layout().is_large() && awaits_lists_of(&old, &bounded, &list(16, 1, None)));
 }
 

@@ -19,11 +19,10 @@ impl Entropy for Counting {
     }
 }
 
-/// A cluster of version 2 with these founders, and 16 partitions.
+/// A cluster with these founders, and 16 partitions.
 fn ring(founders: u64) -> Ring {
     let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
-    let mut state = Layout::first((1..=founders).map(member).collect(), 4).state().clone();
-    state.epoch.metadata.version = Keyspace::SINCE;
+    let state = Layout::first((1..=founders).map(member).collect(), 4).state().clone();
     Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
 }
 
@@ -161,17 +160,6 @@ fn a_new_bucket_follows_the_keyspace_of_its_n_unless_it_asks_for_its_own() {
     assert!(created(&grown, local).is_ok());
     let numeric = Bucket { keyspace: Some(Keyspace(3)), ..bucket("numeric", 5, 2, 4) };
     assert!(matches!(created(&grown, numeric), Err(RequestError::BadBucket { .. })));
-}
-
-#[test]
-fn keyspaces_need_cluster_version_2() {
-    let mut state = ring(3).layout.state().clone();
-    state.epoch.metadata.version = 1;
-    let old = ring(3).with_layout(Layout::new(state));
-    let staged = old.with_staged_replication("default", &Replication::Total(2));
-    assert!(matches!(staged, Err(RequestError::VersionInactive { .. })));
-    let own = created(&old, Bucket { keyspace: Some(Keyspace::OWN), ..bucket("own", 3, 2, 2) });
-    assert!(matches!(own, Err(RequestError::VersionInactive { .. })));
 }
 
 #[test]

@@ -10,7 +10,6 @@ use super::dispatch::Proposer;
 use crate::coordination::machine::Coordinator;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::Ranking;
 use crate::key::{KeyHash, PartitionId, shard_of};
 use crate::keyspace::Keyspace;
 use crate::layout::Phase;
@@ -35,8 +34,7 @@ impl<C> Coordinator<C> {
         effects: &mut Vec<Effect<C>>,
     ) {
         // Each phase of a layout change ends the rounds, and a sick node leaves its slices to the next owner.
-        if self.ring.active_version() < Ranking::SINCE
-            || self.ring.layout().view().phase != Phase::Stable
+        if self.ring.layout().view().phase != Phase::Stable
             || self.awaits_seed
             || self.peers.detector.ranking.sickness.is_some()
             || failpoints::is_planted(PlantedBug::PrepareOnlyOnDemand)

@@ -45,7 +45,7 @@ use crate::version::Record;
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
 const BATCH_MAX: usize = 256;
 
-/// A write that meets a stall is repeated within this time, once nodes rank their peers.
+/// A write that meets a stall is retried within this time.
 const DEDUP_WINDOW_MS: u64 = 300;
 
 /// The mean wait between two Prepares of a slice. The wait doubles while proposers keep preempting each other.
@@ -235,7 +235,7 @@ impl<C> Proposer<'_, C> {
             // The clocks of two nodes may each be off by `offset_max`, in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
-            dedup_window_ms: if self.machine.ring.active_version() >= Ranking::SINCE { DEDUP_WINDOW_MS } else { 0 },
+            dedup_window_ms: DEDUP_WINDOW_MS,
             shortage: self.shortage(&target, &voters),
             table: None,
         };

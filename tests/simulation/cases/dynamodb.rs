@@ -121,31 +121,6 @@ pub fn retry_after_a_native_write(seed: u64) -> Simulation {
     })
 }
 
-/// The retry of a `CreateTable` reaches a node that has missed the first attempt, and the activation of tables.
-pub fn retry_at_an_outdated_node(seed: u64) -> Simulation {
-    let operator = async |cluster: Cluster| -> ClientResult {
-        let client = client_of(&cluster, 1).await;
-        cluster.until(secs(3)).await;
-        client.upgrade_cluster().await?;
-        let mut sdk = Sdk::new(&cluster);
-        let mut call = sdk.prepare("CreateTable", &table_definition(TABLE));
-        sdk.attempt(1, &mut call).await?;
-        cluster.inject(cluster.now() + millis(300), Fault::Release(links(&[3], &[1, 2])));
-        match sdk.attempt(3, &mut call).await {
-            Err(failure) if !failure.is("ServiceUnavailable") => Err(failure.into()),
-            _ => Ok(()),
-        }
-    };
-    Simulation::from_seed(seed)
-        .named("a retry at an outdated node")
-        .configure(|config| {
-            config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
-            config.cluster.founding_version = 1;
-        })
-        .client("operator", operator)
-        .at(secs(3), Fault::Hold(links(&[3], &[1, 2])))
-}
-
 /// The retry of a `CreateTable` reaches a node that is cut off, and still knows the deleted table of that name.
 pub fn retry_at_a_node_with_the_deleted_table(seed: u64) -> Simulation {
     simulation(seed, "a retry at a node with the deleted table").client("alice", |cluster| async move {

@@ -1,4 +1,4 @@
-//! One sick node, and one cut link between distant zones, at cluster version 2.
+//! One sick node, and one cut link between distant zones.
 
 use std::time::Duration;
 
@@ -16,13 +16,9 @@ const KEY: &str = "hot";
 
 /// The proposer of a hot register has a gray failure.
 pub fn one_sick_node(seed: u64, nodes: u64, fault: GrayFault) -> Simulation {
-    simulation(seed, &format!("{fault:?} among {nodes} nodes")).nodes(nodes).client(
-        "alice",
-        move |cluster| async move {
-            upgrade(&cluster).await;
-            check_tail_latency(&cluster, fault, secs(3)).await
-        },
-    )
+    simulation(seed, &format!("{fault:?} among {nodes} nodes"))
+        .nodes(nodes)
+        .client("alice", move |cluster| async move { check_tail_latency(&cluster, fault, secs(3)).await })
 }
 
 /// Three zones increment one register, while its first two owners can't reach each other.
@@ -44,7 +40,6 @@ pub fn watches_begin_beside_a_sick_node(seed: u64) -> Simulation {
 }
 
 async fn begin_watches(cluster: Cluster) -> ClientResult {
-    upgrade(&cluster).await;
     let client = cluster.client_of([1], 0).await.unrecorded().clone();
     let policy = BucketPolicy { name: "news".into(), feed_retention_ms: 600_000, ..BucketPolicy::default_bucket(3) };
     client.create_bucket(policy).await?;
@@ -95,17 +90,7 @@ fn simulation(seed: u64, name: &str) -> Simulation {
         .at(secs(0), Fault::SteadyDisks)
 }
 
-/// Activates the newest version as soon as all nodes are up.
-async fn upgrade(cluster: &Cluster) {
-    let client = cluster.client().await;
-    while let Err(error) = client.unrecorded().upgrade_cluster().await {
-        cluster.note(&format!("the upgrade has failed: {error}"));
-        cluster.sleep(millis(100)).await;
-    }
-}
-
 async fn increment_across_a_cut(cluster: Cluster) -> ClientResult {
-    upgrade(&cluster).await;
     let conflict = ConflictRule::Linearizable;
     let policy = BucketPolicy { name: BUCKET.to_owned(), conflict, ..BucketPolicy::default_bucket(3) };
     cluster.client().await.unrecorded().create_bucket(policy).await?;

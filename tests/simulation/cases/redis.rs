@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use cartwheel_client::{BucketPolicy, BucketUpdate, ConflictRule, DatabaseEdit};
-use cartwheel_lua::sha1_hex;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, REDIS_PORT, Simulation, links, millis, secs};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -68,25 +67,6 @@ pub fn database_of_another_bucket(seed: u64) -> Simulation {
         })
         .at(secs(6), Fault::Cut(away.clone()))
         .at(secs(20), Fault::Mend(away))
-}
-
-/// The cluster has version 1 until an operator activates version 2.
-pub fn activation_of_lua(seed: u64) -> Simulation {
-    let simulation = simulation(seed, "Redis scripts before and after the activation").configure(|config| {
-        configure(config);
-        config.cluster.founding_version = 1;
-    });
-    simulation.client("alice", |cluster| async move {
-        let known = r#"EVAL "return redis.call('INCRBY', KEYS[1], ARGV[1])" 1 count 2"#;
-        let commands = [known, r#"EVAL "return 7" 0"#, "MSET a 1 b 2", "RPUSH list a", "RENAME a c"];
-        cluster.until(secs(3)).await;
-        expect(&cluster, 1, &commands, &[":2", "-ERR Lua needs cluster version 2", "+OK", "-ERR", "-CROSSSLOT"])
-            .await?;
-        cluster.client_of([1], 4).await.unrecorded().upgrade_cluster().await?;
-        let by_sha = format!("EVALSHA {} 1 count 0", sha1_hex(b"return redis.call('INCRBY', KEYS[1], ARGV[1])"));
-        expect(&cluster, 1, &[&by_sha], &[":2"]).await?;
-        expect(&cluster, 1, &commands, &[":4", ":7", "+OK", ":1", "+OK"]).await
-    })
 }
 
 /// Asks a node for 30 locks of the database 1, and returns the numbers of the locks that it grants.

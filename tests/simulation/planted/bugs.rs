@@ -177,7 +177,6 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipOldOwnerQuorum, In(cases::layouts::decommission_of_slow_owners)),
     (PlantedBug::IgnoreTheInvocationId, Showing("NotSerializable", &[DynamoDb, NewestVersion])),
     (PlantedBug::RefuseARetriedTableChange, Only(&[DynamoDb, NewestVersion])),
-    (PlantedBug::RefuseByOutdatedMetadata, In(cases::dynamodb::retry_at_an_outdated_node)),
     (PlantedBug::RefuseByOutdatedMetadata, In(cases::dynamodb::retry_at_a_node_with_the_deleted_table)),
     (PlantedBug::ProbeWithoutPeers, In(cases::dynamodb::writes_without_entries)),
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),

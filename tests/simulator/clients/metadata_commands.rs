@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use cartwheel::limits::{KEY_LEN_CEILING, VALUE_LEN_MAX};
 use cartwheel::message::client::{BucketUpdate, DatabaseEdit, Grant, JobChange, JobKind, RequestError, Role, UserEdit};
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_client::QuorumKind::{All, Quorum};
 use cartwheel_client::{Client, Error};
 
@@ -166,8 +167,10 @@ impl MetadataCommands<'_> {
             refusal: RequestError::LayoutRefused { cause: "all nodes are old".to_owned() },
             attempts: Vec::new(),
         };
-        let upgrade = async { (self.client.upgrade_cluster().await?.version == 2).then_some(()).ok_or_else(unchanged) };
-        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, upgrade).await
+        let newest = CLUSTER_VERSIONS.max;
+        let upgrade =
+            async { (self.client.upgrade_cluster().await?.version == newest).then_some(()).ok_or_else(unchanged) };
+        self.record("command: upgrade", Some((Setting::Version, Some(newest.into()))), None, upgrade).await
     }
 
     /// A number that no other command has.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::{Founding, HotKeys, JobChange, MetadataExport, SliceLeaves, SliceRead, Survey};
-use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_client::Client;
 use futures::future::{OptionFuture, join, join_all};
 
@@ -62,11 +61,6 @@ pub async fn operate(
             super::verdicts::check_verdicts(&cluster, features.has(Feature::Http)).await;
         }
         if features.has(Feature::TailLatency) {
-            if features.has(Feature::Upgrade) && !features.has(Feature::NewestVersion) {
-                restart_old_nodes(&cluster).await?;
-            }
-            // The faults may have prevented the activation, or rolled it back.
-            activate_newest_version(&cluster, &load, cluster.now() + secs(10)).await;
             let fault = *Dice::new(cluster.seed, "gray fault").pick(&GrayFault::ALL);
             check_tail_latency(&cluster, fault, REST_AFTER_FAULTS).await?;
         }
@@ -113,25 +107,6 @@ async fn resume_the_growth(cluster: &Cluster, load: &Workload) {
         }
         cluster.sleep(secs(1)).await;
     }
-}
-
-/// Finishes a rolling upgrade. Each start draws the node's program again, so a node may need several restarts.
-async fn restart_old_nodes(cluster: &Cluster) -> ClientResult {
-    let ring = cluster.library_client(cluster.serving(), 8, None).await.ring().await?;
-    for node in ring.members.iter().map(|member| member.node.0) {
-        loop {
-            let members = cluster.library_client(vec![node], 8, None).await.cluster().await?.members;
-            let versions = members.iter().find(|member| member.node.0 == node).and_then(|member| member.versions);
-            if versions.is_none_or(|versions| versions == PROTOCOL_VERSIONS) {
-                break;
-            }
-            cluster.crash(&[node]);
-            cluster.sleep(millis(100)).await;
-            cluster.progress.starts.borrow_mut().push(node);
-            cluster.sleep(secs(1)).await;
-        }
-    }
-    Ok(())
 }
 
 /// The activation needs all nodes up, so the first attempts follow each other closely, before the faults begin.

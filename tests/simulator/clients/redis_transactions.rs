@@ -82,7 +82,7 @@ fn policy() -> Policy {
     Policy { redis_atomicity: RedisAtomicity::Strict, value_len_max: VALUE_LEN_MAX, ..default_database(DATABASE) }
 }
 
-/// One request. The creation of the bucket fails until cluster version 2 is active, and a rollback may undo it.
+/// One request. A rollback may undo the creation of the bucket.
 pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, timeout: Duration) {
     let bucket = policy().name;
     let exists = cluster.history.borrow().has_bucket(&bucket);

@@ -44,7 +44,7 @@ enum Request {
 /// Gives the proposer of a hot register a gray failure. Fails the run if a request at another member fails or takes over
 /// 200 ms, or if an increment does not count exactly once.
 ///
-/// The cluster needs version 2, at least three members, steps of at most 2 ms, and no other fault. The load begins `rest`
+/// The cluster needs at least three members, steps of at most 2 ms, and no other fault. The load begins `rest`
 /// after the creation of its buckets: the registers must recover in that time, and all hold-downs must end.
 pub async fn check_tail_latency(cluster: &Cluster, fault: GrayFault, rest: Duration) -> ClientResult {
     cluster.inject(cluster.now(), Fault::SteadyDisks);

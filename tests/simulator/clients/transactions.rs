@@ -63,7 +63,7 @@ impl TransactionWorker<'_> {
         }
     }
 
-    /// The creation fails until cluster version 2 is active, and a rollback of all nodes may undo it.
+    /// A rollback of all nodes may undo the creation.
     async fn has_buckets(&self, partition: &Partition<'_>) -> bool {
         for policy in [partitioned(LEDGER, ConflictRule::Linearizable), partition.policy()] {
             let exists = self.cluster.history.borrow().has_bucket(&policy.name);

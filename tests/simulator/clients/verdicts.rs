@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cartwheel::failure::{Ranking, Sickness};
+use cartwheel::failure::Sickness;
 use cartwheel::health::{Cause, Health, Observations, StopVerdict, Verdict};
 use cartwheel::node::NodeId;
 use cartwheel::quorum::QuorumKind::{All, Count, Each, Local, Quorum};
@@ -41,9 +41,7 @@ pub(super) async fn check_verdicts(cluster: &Cluster, has_http: bool) {
         check.clients.push((member.node, cluster.library_client(vec![member.node.0], 8, None).await));
     }
     let stopped = dice.pick(&check.clients).0;
-    let metadata_version = cluster.history.borrow().metadata.last().map(|(_, metadata)| metadata.version);
-    let has_monitors = metadata_version >= Some(Ranking::SINCE);
-    if has_monitors && (3..=5).contains(&check.clients.len()) && dice.one_in(3) {
+    if (3..=5).contains(&check.clients.len()) && dice.one_in(3) {
         if let Err(error) = check.hang_disks().await {
             cluster.note(&format!("no verdict: {error}"));
         }

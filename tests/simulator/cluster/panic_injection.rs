@@ -7,7 +7,6 @@ use cartwheel_actors::node::Node;
 
 use super::node::NodeEnvironment;
 use crate::dice::Dice;
-use crate::feature::Feature;
 use crate::trace::now;
 
 /// The shortest and the longest time between two panics in a node, in milliseconds.
@@ -72,12 +71,7 @@ impl PanicInjection<'_> {
     fn choose(&mut self) -> turmoil::Result<usize> {
         let actors = self.node.supervision.failpoints().actors();
         let any = self.dice.one_in(PANICS_PER_ANY) || self.around.spares_writes;
-        let is_spared = |actor: &str| match actor {
-            "coordinator" | "replica" => self.around.spares_writes,
-            // The monitor is idle at cluster version 1.
-            "monitor" => !self.around.features.has(Feature::NewestVersion),
-            _ => false,
-        };
+        let is_spared = |actor: &str| matches!(actor, "coordinator" | "replica") && self.around.spares_writes;
         let fits = |actor: &str| !is_spared(actor) && (any || !work_of(actor).is_empty());
         let failpoints = self.node.supervision.failpoints();
         let places = (0..actors.len()).filter(|at| fits(actors[*at]) && !failpoints.has_ended(*at));

@@ -2,6 +2,7 @@
 
 use cartwheel::layout::Metadata;
 use cartwheel::message::client::JobKind;
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 
 use super::span::Span;
 use super::typed::TypedBucket;
@@ -59,7 +60,7 @@ impl Setting {
                 let bucket = metadata.buckets.iter().find(|own| own.name == TypedBucket::Registers.name())?;
                 Self::of_database(bucket.redis_database)
             }
-            Self::Version => Some(metadata.version.into()).filter(|version| *version > 1),
+            Self::Version => Some(metadata.version.into()).filter(|version| *version > CLUSTER_VERSIONS.min.into()),
             Self::Paused(kind) => metadata.jobs.of(kind).is_paused.then_some(1),
             Self::Limit(kind) => metadata.jobs.of(kind).limit.map(u64::from),
         }

@@ -26,11 +26,6 @@ pub struct Query {
     pub limit: u32,
 }
 
-impl Query {
-    /// The cluster version that has added queries and partitioned buckets.
-    pub const SINCE: u16 = 2;
-}
-
 /// One page of a query. It has `limit` items, or [`QUERY_PAGE_BYTES`](crate::limits::QUERY_PAGE_BYTES), or is the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]

@@ -18,11 +18,6 @@ pub struct Transact {
     pub request: RequestId,
 }
 
-impl Transact {
-    /// The cluster version that has added transactions.
-    pub const SINCE: u16 = 2;
-}
-
 /// What a transaction requires of one key, and does to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]

@@ -78,7 +78,7 @@ pub(super) fn find(cluster: &Cluster, table: &str) -> Option<Bucket> {
     all(cluster).into_iter().find(|bucket| bucket.name == table)
 }
 
-/// Returns whether the table exists. Its creation fails until cluster version 2 is active, and a rollback may undo it.
+/// Returns whether the table exists. A rollback may undo its creation.
 pub(super) async fn provide(sdk: &mut Sdk<'_>, table: &'static str) -> bool {
     if sdk.cluster.history.borrow().has_bucket(table) {
         return true;
