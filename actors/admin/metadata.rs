@@ -315,7 +315,7 @@ impl MetadataAdmin {
                 lost_races += 1;
             }
             self.layouts.authorize(&ring).map_err(refusal)?;
-            let next = ring.with_transaction_buckets(next, &mut *self.layouts.entropy.fork());
+            let next = ring.with_derived_buckets(next, &mut *self.layouts.entropy.fork());
             let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
                 Ok(next) => next,
                 // The clocks may be measured in a moment.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::tables::{check_edit_for_tables, with_next_schema};
-use crate::bucket::{Bucket, RedisAtomicity, SCRIPTS_BUCKET};
+use crate::bucket::Bucket;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
-use crate::message::client::{BucketEdit, JobKind, JobsChange, Query, RequestError, Transact};
+use crate::message::client::{BucketEdit, JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -108,7 +108,6 @@ impl Ring {
         bucket.id = self.fresh_id(&bucket, entropy);
         let next = epoch.revised(|metadata| {
             metadata.renumber(None, bucket.redis_database);
-            metadata.follow_table(None, Some(&bucket));
             metadata.buckets.push(bucket);
         });
         Ok(NewBucket::Next(Box::new(next)))
@@ -230,7 +229,6 @@ impl Ring {
             if next.is_none() {
                 metadata.users.revoke_all(name);
             }
-            metadata.follow_table(Some(bucket), next.as_ref());
             metadata.buckets.extend(next);
         })))
     }

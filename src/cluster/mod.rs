@@ -4,6 +4,7 @@
 mod cancel;
 mod databases;
 mod decommission;
+mod derived_buckets;
 mod force_remove;
 mod holders;
 mod metadata;
@@ -17,7 +18,6 @@ mod replication;
 mod restore;
 mod stage;
 mod tables;
-mod transaction_buckets;
 mod upgrade;
 mod voter;
 

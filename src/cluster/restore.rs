@@ -7,7 +7,7 @@ use crate::gc::closable_before;
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::{Epoch, KeyspaceLayout, Metadata};
 use crate::limits::{DELETED_BUCKETS_MAX, N_MAX};
-use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin, Transact};
+use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::Generation;
@@ -133,7 +133,7 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         let end = |metadata: &mut Metadata| {
             (metadata.restoring, metadata.was_restored) = (None, true);
-            metadata.follow_restored_tables();
+            metadata.prepare_restored_tables();
         };
         (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))
     }

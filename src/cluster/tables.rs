@@ -1,17 +1,12 @@
-//! DynamoDB tables in the cluster metadata: changes of their schemas, and the buckets that come and go with them.
+//! DynamoDB tables in the cluster metadata: changes of their schemas.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
 use crate::bucket::Bucket;
-use crate::key::BucketId;
 use crate::layout::Metadata;
 use crate::message::client::{BucketEdit, RequestError};
 use crate::message::encode_stored;
 use crate::table::{Index, TableSchema, revision_of_index};
-use crate::table_buckets::TABLES_BUCKET;
 
 /// The most bytes of all policies, which a restore sends in one frame.
 const POLICIES_LEN_MAX: usize = 8 * 1024 * 1024;
@@ -64,72 +59,14 @@ impl Metadata {
         Ok(())
     }
 
-    /// Adds and deletes the buckets that serve a table, which has just been created, changed or deleted.
-    pub(super) fn follow_table(&mut self, before: Option<&Bucket>, after: Option<&Bucket>) {
-        let needed = after.and_then(indexes_of);
-        if let Some(former) = before.and_then(indexes_of)
-            && needed.as_ref().is_none_or(|needed| needed.name != former.name)
-        {
-            self.delete_bucket(&former.name);
-        }
-        if let Some(table) = after
-            && table.table.is_some()
-        {
-            for bucket in needed.into_iter().chain([Bucket::of_all_tables()]) {
-                self.provide_for(table, bucket);
-            }
-        } else if self.buckets.iter().all(|bucket| bucket.table.is_none()) {
-            self.delete_bucket(TABLES_BUCKET);
-        }
-    }
-
-    /// After a restore, backfills all global indexes, deletes the indexes without a table, and turns each time to live off.
-    pub(super) fn follow_restored_tables(&mut self) {
-        let mut unused = BTreeSet::new();
-        for bucket in self.buckets.iter().filter(|bucket| bucket.holds_indexes()) {
-            unused.insert(bucket.name.clone());
-        }
-        let lacks_shared = self.buckets.iter().all(|bucket| bucket.name != TABLES_BUCKET);
+    /// After a restore, backfills all global indexes, and turns each time to live off.
+    pub(super) fn prepare_restored_tables(&mut self) {
         for position in 0..self.buckets.len() {
-            let bucket = &mut self.buckets[position];
-            let lacks_indexes = indexes_of(bucket).is_some_and(|indexes| !unused.remove(&indexes.name));
-            if let Some(schema) = &mut bucket.table {
+            if let Some(schema) = &mut self.buckets[position].table {
                 Arc::make_mut(schema).prepare_restored();
             }
-            if lacks_indexes || lacks_shared && bucket.table.is_some() {
-                let table = bucket.clone();
-                self.follow_table(None, Some(&table));
-            }
-        }
-        for name in unused {
-            self.delete_bucket(&name);
         }
     }
-
-    /// Adds a bucket unless its name exists. Its id derives from the random id of the table.
-    fn provide_for(&mut self, table: &Bucket, bucket: Bucket) {
-        if self.buckets.iter().any(|known| known.name == bucket.name) {
-            return;
-        }
-        for seed in u64::from(table.id.0) << 32 | u64::from(self.revision).. {
-            let random = xxh3_64_with_seed(bucket.name.as_bytes(), seed) as u32;
-            let id = BucketId::drawn(random, (bucket.ordered, bucket.partitioned), table.id.0);
-            if id != table.id && !self.deleted.contains(&id) && self.buckets.iter().all(|known| known.id != id) {
-                return self.buckets.push(Bucket { id, ..bucket });
-            }
-        }
-    }
-
-    fn delete_bucket(&mut self, name: &str) {
-        if let Some(position) = self.buckets.iter().position(|bucket| bucket.name == name) {
-            let id = self.buckets.remove(position).id;
-            self.note_deleted(id);
-        }
-    }
-}
-
-fn indexes_of(bucket: &Bucket) -> Option<Bucket> {
-    bucket.table.as_ref()?.has_global_indexes().then(|| Bucket::of_indexes(bucket))
 }
 
 fn bad(cause: String) -> RequestError {
