@@ -25,7 +25,6 @@ pub mod merkle;
 pub mod message;
 pub mod query;
 pub mod quorum;
-pub mod redis;
 pub mod register;
 pub mod repair;
 pub mod replica;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters, TransactionCounters};
 use cartwheel::failure::PeerState;
+use cartwheel::health::RedisNotices;
 use cartwheel::hints::HintStats;
 use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
     PeerStatus, ShardStatus, Status, StatusDescription, Survey,
 };
-use cartwheel::redis::Notices;
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
 use futures::future::join_all;
@@ -75,7 +75,7 @@ pub struct StatusAdmin {
     pub lists: Arc<SharedStats<OutcomeCounters>>,
     pub watches: Arc<SharedStats<OutcomeCounters>>,
     pub transactions: Arc<SharedStats<TransactionCounters>>,
-    pub redis: Arc<SharedStats<Notices>>,
+    pub redis: Arc<SharedStats<RedisNotices>>,
     pub tables: Arc<SharedStats<TableStats>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,

@@ -74,14 +74,14 @@ pub(super) async fn page(node: &NodeContext, pull: DedupHistoryPull) -> Result<O
 }
 
 pub(super) async fn outcome(node: &NodeContext, pull: OutcomePull) -> Result<Option<EvictedOutcome>, RequestError> {
-    node.shards.at_replica(pull.slice, move |at| at.machine.outcome_cache().get(pull.id)).await
+    node.shards.at_replica(pull.slice, move |at| at.machine.dedup_histories().outcomes.get(pull.id)).await
 }
 
 /// Evicts the outcomes of the writes before `oldest`, and returns the pulls for the outcomes that retries have missed.
 async fn expire_outcomes(node: &NodeContext, oldest: WallTime) -> Result<Vec<OutcomePull>, RequestError> {
     let take = move |at: AtReplica<'_>, _: Vec<SliceId>| {
-        at.machine.outcome_cache().expire(oldest);
-        at.machine.outcome_cache().take_misses()
+        at.machine.dedup_histories().outcomes.expire(oldest);
+        at.machine.dedup_histories().outcomes.take_misses()
     };
     Ok(node.shards.at_replicas(Vec::<SliceId>::new(), |slice| *slice, take).await?.concat())
 }
@@ -108,7 +108,10 @@ async fn backfill_outcome(node: &NodeContext, pull: OutcomePull) -> Result<(), R
         match reply {
             Ok(None) => {}
             Ok(Some(evicted)) => {
-                return node.shards.at_replica(pull.slice, move |at| at.machine.outcome_cache().insert(&evicted)).await;
+                return node
+                    .shards
+                    .at_replica(pull.slice, move |at| at.machine.dedup_histories().outcomes.insert(&evicted))
+                    .await;
             }
             Err(error) => tracing::debug!(%error, "the pull of an outcome has failed"),
         }

@@ -195,7 +195,7 @@ impl NodeParts {
         let config = &self.options.config;
         CoordinatorParts {
             node: config.node.id,
-            item_rules: self.options.item_rules.clone(),
+            ports: self.options.ports.clone(),
             shard,
             starts: Arc::clone(starts),
             replica_state: Arc::clone(&self.services.shards.replica_states[shard.index()]),

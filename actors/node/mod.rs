@@ -20,7 +20,7 @@ use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::node::StoreId;
-use cartwheel::register::ItemRules;
+use cartwheel::register::Ports;
 
 use crate::HostFacts;
 use crate::background::JobActor;
@@ -52,8 +52,8 @@ pub struct NodeOptions {
     pub client_bytes: u64,
     /// Actors of other crates, in the order in which they start.
     pub extensions: Vec<Extension>,
-    /// The rules of DynamoDB items, without which the node refuses all requests to tables.
-    pub item_rules: Option<Arc<dyn ItemRules>>,
+    /// The rules of the writes that the Redis and DynamoDB ports send to proposers.
+    pub ports: Ports,
     /// The protocol versions that the node speaks: the default, except in tests of upgrades.
     pub versions: VersionRange,
     /// Facts of the machine, for the status.

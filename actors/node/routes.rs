@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use cartwheel::counters::OutcomeCounters;
+use cartwheel::health::RedisNotices;
 use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
 use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
 use cartwheel::message::{Path, TABLE};
-use cartwheel::redis::Notices;
 use futures::FutureExt;
 
 use super::parts::Mailboxes;
@@ -44,7 +44,7 @@ pub struct Routes<'a> {
     pub cluster_clock: ClusterClock,
     pub background: Arc<NodeContext>,
     pub transaction_steps: Arc<Steps>,
-    pub redis: Arc<SharedStats<Notices>>,
+    pub redis: Arc<SharedStats<RedisNotices>>,
     pub tables: Arc<SharedStats<TableStats>>,
 }
 

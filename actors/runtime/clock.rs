@@ -2,22 +2,12 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use std::sync::Arc;
-
-use cartwheel::redis::Interpreter;
 use cartwheel::time::{Moment, WallTime};
-use cartwheel_lua::LuaInterpreter;
 
 pub trait Clock: Send + Sync {
     fn now(&self) -> Moment;
 
     fn wall(&self) -> WallTime;
-}
-
-/// The interpreter of Redis scripts, whose time limits count by `clock`.
-pub fn lua_interpreter(clock: &Arc<dyn Clock>) -> Arc<dyn Interpreter> {
-    let clock = Arc::clone(clock);
-    Arc::new(LuaInterpreter::new(move || clock.now()))
 }
 
 /// The clocks of the machine.

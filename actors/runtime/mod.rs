@@ -29,7 +29,7 @@ use self::tls::Tls;
 
 pub(crate) use change_log::NodeLog;
 pub use client_memory::{Account, ClientMemory, Reservation};
-pub use clock::{Clock, MonotonicClock, lua_interpreter};
+pub use clock::{Clock, MonotonicClock};
 pub(crate) use delay_gauge::ShardDelays;
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};

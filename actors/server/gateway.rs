@@ -13,6 +13,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::health::RedisNotices;
 use cartwheel::health::reaches_tables;
 use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
@@ -20,7 +21,6 @@ use cartwheel::listing::{cursor_at, hash_after};
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
-use cartwheel::redis::Notices;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::{Moment, WallTime};
@@ -195,7 +195,7 @@ impl Gateway {
     }
 
     /// What the node's status says about its Redis port.
-    pub fn redis_notices(&self) -> &SharedStats<Notices> {
+    pub fn redis_notices(&self) -> &SharedStats<RedisNotices> {
         &self.services.redis
     }
 

@@ -58,7 +58,7 @@ pub struct Services {
     pub peer_connections: Arc<PeerConnections>,
     /// The limit of client connections.
     pub connections_max: u32,
-    pub redis: Arc<crate::runtime::SharedStats<cartwheel::redis::Notices>>,
+    pub redis: Arc<crate::runtime::SharedStats<cartwheel::health::RedisNotices>>,
     pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,
     pub scheduler: crate::background::SchedulerHandle,
     pub transactions: Arc<super::transaction::Transactions>,

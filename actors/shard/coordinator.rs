@@ -18,7 +18,7 @@ use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::encode;
 use cartwheel::message::replica::{Forwarded, ReplicaStored};
 use cartwheel::node::{NodeId, OperationId, ShardId};
-use cartwheel::register::ItemRules;
+use cartwheel::register::Ports;
 use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -35,7 +35,7 @@ use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::{ClusterClock, MonitorHandle, RanksChanged};
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, RelayStore, ReplyTo, values_len};
-use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, lua_interpreter, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
@@ -67,7 +67,7 @@ pub struct CoordinatorParts {
     pub meter: Arc<BucketMeter>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
-    pub item_rules: Option<Arc<dyn ItemRules>>,
+    pub ports: Ports,
     /// The time between two sweeps.
     pub sweep: Duration,
     pub clock: Arc<dyn Clock>,
@@ -406,8 +406,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.options,
     );
     machine.set_awaits_seed(parts.rebuild.awaits_seed());
-    machine.interpreter = Some(lua_interpreter(&parts.clock));
-    machine.item_rules.clone_from(&parts.item_rules);
+    machine.ports.clone_from(&parts.ports);
     machine.queue_time = |client| Duration::from_micros(client.queued_us.into());
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();

@@ -8,13 +8,14 @@ use std::time::Duration;
 use cartwheel::admission::FileNeeds;
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel::membership::Bootstrap;
+use cartwheel::register::Ports;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::tls::Tls;
-use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
+use cartwheel_actors::runtime::{ArbiterShards, Clock, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
 use cartwheel_dynamodb::{item_rules, start_indexer, start_port};
 use cartwheel_http::HttpServer;
-use cartwheel_resp::{RespServer, ScriptWorker};
+use cartwheel_resp::{RespServer, ScriptWorker, command_rules};
 use cartwheel_storage::is_disk_full;
 use clap::{Args, ValueHint};
 use sd_notify::NotifyState;
@@ -261,13 +262,15 @@ fn options(
     bootstrap: Bootstrap,
     stopping: &Stopping,
 ) -> NodeOptions {
+    let clock: Arc<dyn Clock> = Arc::new(MonotonicClock::new());
+    let ports = Ports { redis: Some(command_rules(&clock)), tables: Some(item_rules()) };
     NodeOptions {
         shards: shards(&config),
         record_cache_bytes: memory.record_cache,
         client_bytes: memory.clients,
         runtime: Runtime {
             network: Arc::new(TcpNetwork::default()),
-            clock: Arc::new(MonotonicClock::new()),
+            clock,
             entropy: Arc::new(OsEntropy),
             shards: Arc::new(ArbiterShards::default()),
             store: store.shared(),
@@ -277,7 +280,7 @@ fn options(
         bootstrap,
         extensions,
         host,
-        item_rules: Some(item_rules()),
+        ports,
         fatal: stopping.fatal(),
         config,
         versions: Default::default(),

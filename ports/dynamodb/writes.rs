@@ -24,7 +24,7 @@ use crate::errors::undecodable;
 use crate::index_entries::{Entry, IndexEntries, item_of};
 use crate::invocation::Invocation;
 use crate::keys::item_key;
-use crate::rules::MISFIT;
+use crate::rules::ItemOutcome;
 use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
 
 /// How long a reply waits for index entries. The indexer writes those that are left.
@@ -65,10 +65,11 @@ pub async fn write(
 
 fn parsed(table: &Table, reply: &[u8]) -> Result<(WriteOutcome, Option<EntryChanges>), RequestError> {
     let ItemReply { outcome, entries } = ItemReply::decode(reply).ok_or_else(|| undecodable("the reply to a write"))?;
-    if outcome == MISFIT {
-        return Err(RequestError::UnknownBucket { name: table.name.clone() });
+    match ItemOutcome::of_write(&outcome) {
+        Some(ItemOutcome::Written(outcome)) => Ok((outcome, entries)),
+        Some(ItemOutcome::Misfit) => Err(RequestError::UnknownBucket { name: table.name.clone() }),
+        Some(ItemOutcome::ExpiryDerived(_)) | None => Err(undecodable("the outcome of a write")),
     }
-    Ok((WriteOutcome::decode(&outcome).ok_or_else(|| undecodable("the outcome of a write"))?, entries))
 }
 
 /// The request id of a transaction with a client token. Applications may take tokens from their users.

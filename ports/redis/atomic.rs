@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::client::PlannedUpdate;
-use cartwheel::redis::{Batch, Code, Environment, Failure, Keys, Watched, retries};
+use cartwheel_redis::{Batch, Code, Environment, Failure, Keys, Watched, retries};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout_at};

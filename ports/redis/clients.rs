@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, integer, printable};
 use cartwheel_actors::runtime::Locked;
+use cartwheel_redis::{Failure, integer, printable};
 use tokio::sync::SetOnce;
 use tokio::time::Instant;
 

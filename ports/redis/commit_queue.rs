@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::auth::Principal;
 use cartwheel::key::BucketId;
-use cartwheel::redis::{Batch, Failure, Reply, Watched};
 use cartwheel_actors::runtime::Locked;
+use cartwheel_redis::{Batch, Failure, Reply, Watched};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -19,21 +19,21 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{Expiry, Get, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message};
-use cartwheel::redis::{
-    Batch, Call, Environment, Failure, Group, GroupOutcome, GroupReplies, Key, LastWriterRun, LastWriterWrite, Reply,
-    Script, Shape, Watched, retries,
-};
 use cartwheel::usage::{ExpectedLen, Piece, Pieces};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::{Caller, Gateway};
 use cartwheel_lua::sha1_hex;
+use cartwheel_redis::{
+    Batch, Call, Environment, Failure, Group, GroupOutcome, GroupReplies, Key, LastWriterRun, LastWriterWrite, Reply,
+    Script, Shape, Watched, retries,
+};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::commit_queue::NotCommitted;
-use crate::errors;
 use crate::shared::Shared;
+use cartwheel_redis::errors;
 
 /// The most keys that one connection has in flight.
 const KEYS_AT_ONCE: usize = 256;
@@ -141,7 +141,13 @@ impl<'a> Database<'a> {
     pub fn note_large_collection(&self, key: &[u8], len: usize) {
         if let Some(number) = self.bucket.redis_database {
             let limit = self.environment().collection_len_max();
-            self.gateway.redis_notices().lock().note_collection(number, key, len, limit);
+            self.gateway.redis_notices().lock().note_collection(
+                number,
+                key,
+                cartwheel_redis::printable(key),
+                len,
+                limit,
+            );
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel::cluster::DEFAULT_DATABASES;
-use cartwheel::redis::{Effect, Failure, Glob, Reply};
+use cartwheel_redis::{Effect, Failure, Glob, Reply};
 
 use crate::shared::Shared;
 use crate::table::{self, Command, Handling};

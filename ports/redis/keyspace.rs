@@ -7,12 +7,12 @@ use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
-use cartwheel::redis::{Call, Failure, Glob, Reply, ScanOptions, is, printable, retries};
+use cartwheel_redis::{Call, Failure, Glob, Reply, ScanOptions, is, printable, retries};
 use tokio::time::{sleep, timeout};
 
 use crate::database::{Database, RETRY_PAUSE};
-use crate::errors;
 use crate::shared::DatabaseSize;
+use cartwheel_redis::errors;
 
 /// `DBSIZE` counts exactly by listing up to `LISTED_MAX` keys, for up to `LISTING_TIME`. Beyond either limit, `DBSIZE`
 /// returns the replicas' estimate, which may miss recent writes and include expired keys.

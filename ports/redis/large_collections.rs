@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cartwheel::redis::{Call, Reply};
+use cartwheel_redis::{Call, Reply};
 use tokio::time::{Instant, sleep};
 
 use crate::database::Database;

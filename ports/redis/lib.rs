@@ -1,4 +1,4 @@
-//! The Redis port of a node (docs/using/REDIS.md). `src/redis/` has what each command does to a key.
+//! The Redis port of a node (docs/using/REDIS.md). `ports/redis/commands/` has what each command does to a key.
 //!
 //! ```text
 //!   connection ─► parser ─► session: login, database, transaction ─► plan: calls on keys
@@ -22,7 +22,6 @@ mod commit_queue;
 mod connection;
 mod database;
 mod describe;
-mod errors;
 mod keyspace;
 mod large_collections;
 mod lua_runner;
@@ -41,6 +40,7 @@ mod stats;
 mod table;
 mod unsupported;
 
+pub use lua_runner::{command_rules, lua_interpreter};
 pub use parser::Parser;
 pub use script_worker::ScriptWorker;
 pub use server::{ListenError, RespServer};

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel::auth::Principal;
-use cartwheel::redis::{Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
-use cartwheel_actors::runtime::{Locked, Shards};
+use cartwheel::register::PortRules;
+use cartwheel_actors::runtime::{Clock, Locked, Shards};
+use cartwheel_lua::LuaInterpreter;
+use cartwheel_redis::{CommandRules, Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -13,6 +15,17 @@ use tokio::time::{Instant, timeout_at};
 const THREAD: &str = "@scripts";
 
 const NO_TURN: &str = "TRYAGAIN other long scripts at this node have taken the time of this script";
+
+/// The interpreter of scripts, whose time limits count by `clock`.
+pub fn lua_interpreter(clock: &Arc<dyn Clock>) -> Arc<dyn Interpreter> {
+    let clock = Arc::clone(clock);
+    Arc::new(LuaInterpreter::new(move || clock.now()))
+}
+
+/// The rules that every node needs, whether or not it serves the Redis port.
+pub fn command_rules(clock: &Arc<dyn Clock>) -> Arc<dyn PortRules> {
+    Arc::new(CommandRules { interpreter: lua_interpreter(clock) })
+}
 
 /// Whether a script has had its turn in the script worker. A transaction runs its script again once it has read its keys.
 #[derive(Clone, Copy, PartialEq, Eq)]

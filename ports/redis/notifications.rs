@@ -12,13 +12,13 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{EventKind, RequestError, Watch};
-use cartwheel::redis::{Failure, Glob, Reply, printable};
 use cartwheel_actors::{Caller, Gateway};
+use cartwheel_redis::{Failure, Glob, Reply, printable};
 use futures::stream::{self, LocalBoxStream, StreamExt};
 use tokio::time::{Instant, sleep};
 
-use crate::errors;
 use crate::shared::Shared;
+use cartwheel_redis::errors;
 
 /// The maximum number of subscriptions per connection. Each event is compared with every subscription.
 const SUBSCRIPTIONS_MAX: usize = 128;

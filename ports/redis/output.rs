@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::fmt::Write;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use cartwheel::redis::{Failure, Reply, SHARED_LEN};
+use cartwheel_redis::{Failure, Reply, SHARED_LEN};
 
 #[derive(Default)]
 pub struct Output {

@@ -7,7 +7,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
-use cartwheel::redis::{Failure, integer};
+use cartwheel_redis::{Failure, integer};
 
 const LINE_LEN_MAX: usize = 64 * 1024;
 

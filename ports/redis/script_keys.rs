@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::redis::KEYS_COMMANDS;
+use cartwheel_redis::KEYS_COMMANDS;
 
 /// A longer script is not analysed, since that would hold up its shard.
 const TEXT_LEN_MAX: usize = 64 * 1024;

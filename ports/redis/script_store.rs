@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, SCRIPTS_BUCKET};
-use cartwheel::redis::{Call, Failure, Reply};
 use cartwheel_actors::Caller;
 use cartwheel_lua::sha1_hex;
+use cartwheel_redis::{Call, Failure, Reply};
 use tokio::time::{Instant, sleep};
 
 use crate::database::Database;
-use crate::errors;
 use crate::shared::Shared;
+use cartwheel_redis::errors;
 
 /// The most scripts of one of the 16 hashes of each kind.
 const LOADED_MAX: i64 = 256;

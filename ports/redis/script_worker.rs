@@ -13,8 +13,10 @@ use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, Interpreter, Keys, Reply, Script, ScriptBudget, ScriptLimit};
-use cartwheel_actors::runtime::{Clock, Locked, lua_interpreter};
+use cartwheel_actors::runtime::{Clock, Locked};
+
+use crate::lua_interpreter;
+use cartwheel_redis::{Failure, Interpreter, Keys, Reply, Script, ScriptBudget, ScriptLimit};
 use serde::{Deserialize, Serialize};
 
 /// The time beyond a script's limit after which its worker is killed. It covers the start of a worker.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use cartwheel::admission::ConnectionLimits;
 use cartwheel::config::Config;
 use cartwheel::node::ShardId;
-use cartwheel::redis::Interpreter;
-use cartwheel_actors::runtime::{Runtime, lua_interpreter};
+use cartwheel_actors::runtime::Runtime;
 use cartwheel_actors::{Acceptor, Gateway};
+use cartwheel_redis::Interpreter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::lua_runner::LuaRunner;
+use crate::lua_runner::{LuaRunner, lua_interpreter};
 use crate::shared::Shared;
 use crate::{connection, large_collections};
 

@@ -8,14 +8,16 @@ use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketKey, GetSnapshot, ItemAction, PlannedUpdate, RequestError, Sibling, Transact, TransactItem,
 };
-use cartwheel::redis::{Keys, retries};
 use cartwheel::transaction::Reservation;
 use cartwheel::version::RequestId;
+use cartwheel_redis::{Keys, retries};
 use tokio::time::{Instant, sleep};
 
 use crate::commit_queue::NotCommitted;
 use crate::database::{Database, RETRY_PAUSE};
-use crate::{errors, unsupported};
+use cartwheel_redis::errors;
+
+use crate::unsupported;
 
 #[derive(Default)]
 pub struct Snapshot {

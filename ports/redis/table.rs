@@ -1,9 +1,9 @@
-//! The table of commands. `src/redis/table.rs` has the commands on one key, and `src/redis/several.rs` those on several.
+//! The table of commands. `ports/redis/commands/table.rs` has the commands on one key, and `ports/redis/commands/several.rs` those on several.
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, Flag, KEY_COMMANDS, KEYS_COMMANDS, KeyCommand, KeysCommand, is, printable};
+use cartwheel_redis::{Failure, Flag, KEY_COMMANDS, KEYS_COMMANDS, KeyCommand, KeysCommand, is, printable};
 
 use crate::notifications::Matching::{self, Channel, Pattern};
 use Allowed::{BeforeLogin, InTransaction, WhileSubscribed};
@@ -142,7 +142,7 @@ pub fn unknown(words: &[Bytes]) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel::redis::Effect;
+    use cartwheel_redis::Effect;
 
     use super::*;
 

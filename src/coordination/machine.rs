@@ -29,8 +29,7 @@ use crate::message::client::{BucketSize, ClientReply, Delete, Get, Put, RequestE
 use crate::message::register::AcceptorReply;
 use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
-use crate::redis::Interpreter;
-use crate::register::ItemRules;
+use crate::register::Ports;
 use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
 use crate::ring::Ring;
 use crate::store::StoredKey;
@@ -60,10 +59,7 @@ pub struct Coordinator<C> {
     pub(super) counters: CoordinatorCounters,
     /// Whether requests for registers are refused until the node has heard from a seed.
     pub(super) awaits_seed: bool,
-    /// Without an interpreter, the proposer declines every Redis script.
-    pub interpreter: Option<Arc<dyn Interpreter>>,
-    /// Without these rules, the proposer refuses every request to a table.
-    pub item_rules: Option<Arc<dyn ItemRules>>,
+    pub ports: Ports,
 }
 
 impl<C> Coordinator<C> {
@@ -92,8 +88,7 @@ impl<C> Coordinator<C> {
             p95: ObservedP95::starting_at(options.hedge_max),
             counters: CoordinatorCounters::default(),
             awaits_seed: false,
-            interpreter: None,
-            item_rules: None,
+            ports: Ports::default(),
         }
     }
 

@@ -8,6 +8,7 @@ mod diagnosis;
 mod observations;
 mod quorums;
 mod readiness;
+mod redis_notices;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -23,6 +24,7 @@ use quorums::{Quorums, Serving};
 pub use cause::Cause;
 pub use observations::Observations;
 pub use readiness::{Readiness, reaches_tables};
+pub use redis_notices::RedisNotices;
 pub use settings::shared_settings;
 pub use stop::{StopVerdict, needed_nodes};
 

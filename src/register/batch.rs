@@ -1,22 +1,18 @@
 //! A batch: all waiting operations on one key, applied in order and chosen by one Accept (CONSENSUS.md, "Writes").
 
-use std::time::Duration;
-
 use bytes::{Buf, Bytes};
 
 use super::ballot::{Ballot, Round};
-use super::dedup::DedupEntries;
+use super::dedup::{DedupEntries, DedupPolicy};
 use super::dedup_history::DedupHistories;
 use super::intent::{IntendedWrite, Intent};
-use super::item::TableRules;
-use super::operation::{Applied, Change, Operation, Outcome, TransactionChange, Verdict};
-use super::outcome_cache::OutcomeCache;
+use super::operation::{Change, Guard, Operation};
+use super::outcome::{Outcome, Verdict};
+use super::port::Port;
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
-use crate::message::client::{ItemFailure, RequestError, Sibling};
-use crate::message::encode;
+use crate::limits::TRANSACTION_OUTCOME_KEPT;
+use crate::message::client::{RequestError, Sibling};
 use crate::message::register::EvictedOutcome;
-use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
 use crate::store::StoredKey;
 use crate::time::WallTime;
 use crate::usage::{Growth, Shortage};
@@ -41,13 +37,11 @@ pub struct Proposal {
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
     pub attempt_age_ms: u64,
-    /// The time for which a busy key keeps up to 64 dedup entries, for writes that move or are hedged. For an item
-    /// of a table, the time within which an SDK may retry.
-    pub dedup_window_ms: u64,
+    pub dedup: DedupPolicy,
     /// The lack of space for which the operations that need space are refused.
     pub shortage: Option<Shortage>,
     /// For an item of a table.
-    pub table: Option<Box<TableRules>>,
+    pub table: Option<Port>,
 }
 
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
@@ -64,13 +58,13 @@ pub enum Proposed {
 /// The state of one key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Register {
-    value: Option<Sibling>,
+    pub(super) value: Option<Sibling>,
     /// The ballot of the operation that has written the value; 0 without a value.
-    version: u64,
+    pub(super) version: u64,
     entries: DedupEntries,
-    intent: Option<Box<Intent>>,
+    pub(super) intent: Option<Box<Intent>>,
     /// When the job `gc` looks at an intent or at an unfinished transaction record; `None` for any other register.
-    due_ms: Option<u64>,
+    pub(super) due_ms: Option<u64>,
     /// The round of the stored record; `None` without a record.
     round: Option<Round>,
     /// Whether the state differs from its record.
@@ -122,8 +116,7 @@ impl Register {
             verdict: Verdict::Unchanged,
             version: self.version,
             value: self.value,
-            replies: None,
-            len_near_limit: None,
+            payload: None,
         })
     }
 
@@ -132,19 +125,14 @@ impl Register {
         histories.follow(key, &self.entries);
     }
 
-    /// Looks up the retries of a proposal whose dedup entries may be evicted.
-    pub(crate) fn recall_entries(&mut self, key: &StoredKey, histories: &mut DedupHistories, proposal: &Proposal) {
+    /// Looks up the retries of a proposal whose dedup entries or outcomes may be evicted.
+    pub(crate) fn recall(&mut self, key: &StoredKey, histories: &mut DedupHistories, proposal: &Proposal) {
         histories.recall(key, &mut self.entries, &proposal.operations);
     }
 
-    /// Looks up the retries of a proposal whose outcomes are evicted.
-    pub(crate) fn recall_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache, proposal: &Proposal) {
-        self.entries.recall_outcomes(&proposal.operations, |entry| cache.recall(key, entry));
-    }
-
     /// Moves the outcomes that a batch has evicted into the cache, and returns those for the batch's Accept.
-    pub(crate) fn cache_outcomes(&mut self, key: &StoredKey, cache: &mut OutcomeCache) -> Vec<EvictedOutcome> {
-        cache.insert_batch(key, self.entries.take_evicted_outcomes())
+    pub(crate) fn cache_outcomes(&mut self, key: &StoredKey, histories: &mut DedupHistories) -> Vec<EvictedOutcome> {
+        histories.outcomes.insert_batch(key, self.entries.take_evicted_outcomes())
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {
@@ -217,7 +205,7 @@ impl Register {
             && let Some(item) = &mut self.value
             && !failpoints::is_planted(PlantedBug::ExpireWithoutATimeToLive)
         {
-            item.expires_ms = table.items.expiry(&table.schema, &item.value, proposal.time);
+            item.expires_ms = table.rules.expiry(&table.bucket, &item.value, proposal.time);
             if !item.expires_ms.is_some_and(is_due) {
                 return;
             }
@@ -230,14 +218,14 @@ impl Register {
         if let Change::Transaction(step) = &operation.change {
             return self.take_step(operation, step, ballot, proposal);
         }
-        let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
+        let earlier = operation.is_write().then(|| self.entries.find(operation, proposal.dedup.replies)).flatten();
         let mut outcome = match earlier {
-            Some((verdict, version, replies)) => {
-                Outcome { verdict, version, value: None, replies, len_near_limit: None }
+            Some((verdict, version, payload)) => {
+                Outcome { verdict, version, value: None, payload: payload.map(Box::new) }
             }
             None => {
                 if let Some(intent) = self.blocking_intent(operation.is_write(), proposal.time) {
-                    return Ok(blocked_by(&intent.owner));
+                    return Ok(Outcome::blocked(&intent.owner));
                 }
                 self.check(operation, proposal.time)?;
                 self.execute(operation, ballot, proposal)?
@@ -266,29 +254,27 @@ impl Register {
 
     fn execute(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
         let mut value = self.value.clone();
-        let Applied { verdict, has_changed, replies, len_near_limit } =
-            operation.apply(&mut value, self.version, proposal.lease_start);
-        if !has_changed {
-            // Without an entry, the delayed first attempt could succeed after its repeat has failed.
-            if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
-                self.entries.add(operation, verdict, self.version, replies.as_ref());
-            }
-            return Ok(Outcome { verdict, version: self.version, value: None, replies, len_near_limit });
+        let applied = operation.apply(&mut value, self.version, proposal.lease_start);
+        let mut version = self.version;
+        if applied.has_changed {
+            self.admit(value.as_ref(), applied.is_blind && operation.guard == Guard::Always, proposal)?;
+            self.value = value;
+            version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
+            self.version = if self.value.is_some() { version } else { 0 };
+            self.is_changed = true;
         }
-        self.admit(value.as_ref(), operation, proposal)?;
-        self.value = value;
-        let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
-        self.version = if self.value.is_some() { version } else { 0 };
-        self.entries.add(operation, verdict, version, replies.as_ref());
-        self.is_changed = true;
-        Ok(Outcome { verdict, version, value: None, replies, len_near_limit })
+        // Without an entry, the delayed first attempt could succeed after its retry has failed.
+        if applied.has_changed || operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
+            self.entries.add(operation, &applied, version, proposal.dedup.replies);
+        }
+        Ok(Outcome { verdict: applied.verdict, version, value: None, payload: applied.payload })
     }
 
     /// Checks that there is space for the next value, and notes whether that value starts a lease.
-    fn admit(
+    pub(super) fn admit(
         &mut self,
         next: Option<&Sibling>,
-        operation: &Operation,
+        is_blind: bool,
         proposal: &Proposal,
     ) -> Result<(), RequestError> {
         let growth = Growth::of_values(self.value.as_ref(), next);
@@ -297,170 +283,11 @@ impl Register {
         }
         self.growth = self.growth.max(growth);
         let expires_ms = next.and_then(|next| next.expires_ms);
-        if expires_ms.is_some() && expires_ms != self.expires_ms() && !operation.is_blind() {
+        if expires_ms.is_some() && expires_ms != self.expires_ms() && !is_blind {
             self.starts_lease = true;
         }
         Ok(())
     }
-
-    fn take_step(
-        &mut self,
-        operation: &Operation,
-        step: &TransactionChange,
-        ballot: Ballot,
-        proposal: &Proposal,
-    ) -> Result<Outcome, RequestError> {
-        let reply = match step {
-            TransactionChange::Prepare { owner, change, on_conflict, returns_value } => {
-                let prepared = Operation { change: change.clone(), ..operation.clone() };
-                let replaces = failpoints::is_planted(PlantedBug::PrepareOverAnIntent);
-                self.end_reservation(owner);
-                let mut reply = match self.intent.as_deref() {
-                    Some(intent) if intent.is_of(owner.attempt) => intent.prepared(self.version, None),
-                    Some(intent) if *on_conflict == OnConflict::Wait => return Ok(blocked_by(&intent.owner)),
-                    Some(_) if !replaces => StepReply::Conflict,
-                    _ => self.prepare(owner, &prepared, ballot, proposal)?,
-                };
-                if let StepReply::Prepared { value, .. } = &mut reply
-                    && *returns_value
-                {
-                    value.clone_from(&self.value);
-                }
-                // A repeated prepare needs the outcome too, and finds the same value under its intent.
-                if matches!(change, Change::Item(_)) && reply != StepReply::Conflict {
-                    let applied = prepared.apply(&mut self.value.clone(), self.version, proposal.lease_start);
-                    reply = StepReply::OfItem(Box::new(reply), applied.replies.unwrap_or_default());
-                }
-                reply
-            }
-            TransactionChange::Reserve(owner) => {
-                self.end_reservation(owner);
-                if let Some(intent) = &self.intent
-                    && !failpoints::is_planted(PlantedBug::ReserveOverAnIntent)
-                {
-                    return Ok(blocked_by(&intent.owner));
-                }
-                let write = IntendedWrite::Undecided;
-                self.store_intent(Intent { owner: owner.clone(), version: ballot.0, write, total: None }, operation);
-                StepReply::Reserved
-            }
-            TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
-            TransactionChange::Record(attempt, step) => self.step_record(*attempt, step, operation, ballot),
-        };
-        Ok(Outcome {
-            verdict: Verdict::Replies,
-            version: self.version,
-            value: None,
-            replies: Some(encode(&reply)),
-            len_near_limit: None,
-        })
-    }
-
-    fn prepare(
-        &mut self,
-        owner: &IntentOwner,
-        operation: &Operation,
-        ballot: Ballot,
-        proposal: &Proposal,
-    ) -> Result<StepReply, RequestError> {
-        if proposal.time == WallTime::UNKNOWN && operation.needs_time(self.value.as_ref()) {
-            return Err(RequestError::TimeUnverified);
-        }
-        let mut next = self.value.clone();
-        let Applied { verdict, has_changed, .. } = operation.apply(&mut next, self.version, proposal.lease_start);
-        let total = match verdict {
-            Verdict::ConditionFailed => {
-                return Ok(StepReply::Failed(ItemFailure::ConditionFailed { version: self.version }));
-            }
-            Verdict::OutOfRange(total) => return Ok(StepReply::Failed(ItemFailure::BoundExceeded { total })),
-            Verdict::NotAnInteger => return Ok(StepReply::Failed(ItemFailure::NotAnInteger)),
-            Verdict::Changed(total) if matches!(operation.change, Change::Increment { .. }) => Some(total),
-            _ => None,
-        };
-        let mut write = IntendedWrite::Keep;
-        if has_changed {
-            self.admit(next.as_ref(), operation, proposal)?;
-            write = next.map_or(IntendedWrite::Delete, IntendedWrite::Store);
-        }
-        let intent = Intent { owner: owner.clone(), version: ballot.0, write, total };
-        let reply = intent.prepared(self.version, None);
-        if has_changed || !failpoints::is_planted(PlantedBug::CheckWithoutAnIntent) {
-            self.store_intent(intent, operation);
-        }
-        Ok(reply)
-    }
-
-    fn store_intent(&mut self, intent: Intent, operation: &Operation) {
-        self.intent = Some(Box::new(intent));
-        self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
-        self.is_changed = true;
-    }
-
-    /// Removes the reservation for the request of `owner`, if the key has one.
-    fn end_reservation(&mut self, owner: &IntentOwner) {
-        if self.intent.as_ref().is_some_and(|intent| intent.is_reserved_for(owner)) {
-            self.intent = None;
-            self.due_ms = None;
-            self.is_changed = true;
-        }
-    }
-
-    fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>) -> StepReply {
-        let takes_any = failpoints::is_planted(PlantedBug::ResolveAnyAttempt);
-        let Some(intent) = self.intent.take_if(|intent| intent.is_of(attempt) || takes_any) else {
-            return StepReply::Resolved;
-        };
-        // A late copy of the prepare leaves an intent with another version.
-        if committed == Some(intent.version)
-            || committed.is_some() && failpoints::is_planted(PlantedBug::ApplyAnyIntent)
-        {
-            match intent.write {
-                IntendedWrite::Keep | IntendedWrite::Undecided => {}
-                IntendedWrite::Store(value) => (self.value, self.version) = (Some(value), intent.version),
-                IntendedWrite::Delete => (self.value, self.version) = (None, 0),
-            }
-        }
-        self.due_ms = None;
-        self.is_changed = true;
-        StepReply::Resolved
-    }
-
-    fn step_record(
-        &mut self,
-        attempt: AttemptId,
-        step: &RecordStep,
-        operation: &Operation,
-        ballot: Ballot,
-    ) -> StepReply {
-        let before = self.value.as_ref().and_then(|sibling| TransactionRecord::decode(&sibling.value));
-        let after = TransactionRecord::after(before.as_ref(), self.version, attempt, step);
-        if after == before {
-            return StepReply::Record(after, self.version);
-        }
-        let mut next =
-            after.as_ref().map(|record| Sibling { value: encode(record), attributes: None, expires_ms: None });
-        self.due_ms = None;
-        if let Some((sibling, record)) = next.as_mut().zip(after.as_ref()) {
-            if record.is_finished() {
-                sibling.expires_ms = Some(time_after(operation, TRANSACTION_OUTCOME_KEPT));
-            } else {
-                self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
-            }
-        }
-        self.version = if next.is_some() { ballot.0 } else { 0 };
-        self.value = next;
-        self.is_changed = true;
-        StepReply::Record(after, self.version)
-    }
-}
-
-fn blocked_by(owner: &IntentOwner) -> Outcome {
-    Outcome { verdict: Verdict::Blocked, version: 0, value: None, replies: Some(encode(owner)), len_near_limit: None }
-}
-
-/// A time after the stamp of an operation, which needs no verified time at the proposer.
-fn time_after(operation: &Operation, wait: Duration) -> u64 {
-    operation.stamp.time().0.saturating_add(wait.as_millis() as u64)
 }
 
 /// The version of a verified record's value, or 0 without a value; `None` if the record is not that of a register.
@@ -483,7 +310,6 @@ pub(crate) fn apply(
     before: Ballot,
 ) -> Vec<Result<Outcome, RequestError>> {
     let entries = register.entries.len();
-    register.entries.is_of_item = proposal.table.is_some();
     let latest = WallTime(proposal.time.0.saturating_add(proposal.attempt_age_ms));
     register.is_changed |= register.entries.forget_future(proposal.time, latest);
     let outcomes = proposal.operations.iter().zip(before.0 + 1..).map(|(operation, ballot)| {
@@ -494,12 +320,7 @@ pub(crate) fn apply(
     if register.round.is_some_and(|round| round != proposal.round) {
         register.entries.expect_repeats(proposal.time);
     }
-    if proposal.table.is_some() {
-        register.entries.evict_of_item(entries, proposal.time, proposal.dedup_window_ms);
-    } else {
-        let oldest = WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms));
-        register.entries.evict(entries, proposal.time, oldest, proposal.dedup_window_ms);
-    }
+    register.entries.evict(entries, proposal.time, &proposal.dedup);
     outcomes
 }
 
@@ -508,10 +329,9 @@ mod tests {
     use super::*;
     use crate::key::BucketId;
     use crate::message::client::Expiry;
-    use crate::message::transaction::KeyAddress;
+    use crate::message::transaction::{AttemptId, IntentOwner, KeyAddress, OnConflict, RecordStep};
     use crate::node::NodeId;
-    use crate::redis::{Commands, Environment, KeyCommand};
-    use crate::register::{Change, Guard};
+    use crate::register::TransactionChange;
 
     const START_MS: u64 = 1_800_000_000_000;
 
@@ -541,7 +361,7 @@ mod tests {
             renews_expiry: false,
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
-            dedup_window_ms: 0,
+            dedup: DedupPolicy { recent_ms: 0, ..DedupPolicy::of_keys(60_000) },
             shortage: None,
             table: None,
         }
@@ -549,40 +369,6 @@ mod tests {
 
     fn run_proposal(register: &mut Register, proposal: &Proposal) -> Result<Verdict, RequestError> {
         Ok(apply(register, proposal, Ballot::start_of(proposal.round)).remove(0)?.verdict)
-    }
-
-    fn command(at_ms: u64, text: &'static str) -> Operation {
-        let mut words = text.split(' ');
-        let command = KeyCommand::named(words.next().unwrap().as_bytes()).unwrap();
-        let calls = vec![command.call(words.map(Bytes::from).collect()).unwrap()];
-        let environment = Environment { value_len_max: 1_000, ..Environment::default() };
-        let commands = Commands { key: "key".into(), calls, environment, interpreter: None };
-        Operation { change: Change::Commands(commands.into()), ..increment(at_ms, false) }
-    }
-
-    #[test]
-    fn a_shortage_refuses_commands_by_their_effect_and_a_refused_command_changes_nothing() {
-        let shortage = Some(Shortage::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
-        for (first, second, is_taken) in [
-            ("SET value", "GETEX EX 100", true),
-            ("SET value", "SET other", true),
-            ("SET value", "SET longer NX", true),
-            ("SET value", "APPEND s", false),
-            ("SET 8", "INCR", true),
-            ("SET 9", "INCR", false),
-            ("DEL", "SET ", false),
-            ("HSET a 1 b 2", "HDEL a", true),
-            ("HSET a 1 b 2", "HSET a 3", true),
-            ("HSET a 1 b 2", "HSET c 3", false),
-        ] {
-            let mut register = Register::default();
-            run(&mut register, 1, 1, command(1, first)).unwrap();
-            register.is_changed = false;
-            let value = register.value.clone();
-            let proposal = Proposal { shortage: shortage.clone(), ..proposal(1, 2, command(2, second)) };
-            assert_eq!(run_proposal(&mut register, &proposal).is_ok(), is_taken, "{second} after {first}");
-            assert!(is_taken || !register.is_changed && register.value == value, "{second} after {first}");
-        }
     }
 
     fn step(at_ms: u64, step: TransactionChange) -> Operation {
@@ -659,11 +445,12 @@ mod tests {
 
     #[test]
     fn a_busy_key_keeps_the_entries_of_its_window_and_more_in_a_new_round() {
-        let repeat_after = |writes: u64, dedup_window_ms, stored_round| {
+        let repeat_after = |writes: u64, recent_ms, stored_round| {
             let mut register = Register::default();
             for at_ms in 0..=20 + writes {
                 register.round = Some(Round(if at_ms == 20 { stored_round } else { 2 }));
-                let proposal = Proposal { dedup_window_ms, ..proposal(2, at_ms, increment(at_ms, false)) };
+                let dedup = DedupPolicy { recent_ms, ..DedupPolicy::of_keys(60_000) };
+                let proposal = Proposal { dedup, ..proposal(2, at_ms, increment(at_ms, false)) };
                 run_proposal(&mut register, &proposal).unwrap();
             }
             run(&mut register, 2, 21 + writes, increment(20, true)).ok()

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::item::ItemReply;
 use super::item_outcomes;
-use super::operation::{Change, Operation, Verdict};
+use super::item_reply::ItemReply;
+use super::operation::{Change, Operation};
+use super::outcome::{Applied, Payload, Verdict};
 use crate::failpoints::{self, PlantedBug};
-use crate::message::encode;
 use crate::time::WallTime;
 use crate::version::Stamp;
 
@@ -45,6 +45,42 @@ pub(super) const ENTRY_LEN: usize = 33;
 
 pub(super) type Entry = [u8; ENTRY_LEN];
 
+/// A write that meets a stall is retried within this time.
+const STALL_MS: u64 = 300;
+
+/// Which dedup entries the registers of a bucket keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DedupPolicy {
+    /// The age at which an entry is evicted.
+    pub(super) age_max_ms: u64,
+    /// A busy key keeps up to `recent_max` entries of the last `recent_ms`.
+    pub(super) recent_ms: u64,
+    pub(super) recent_max: usize,
+    pub(super) replies: KeptReplies,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeptReplies {
+    /// The Redis replies of the last entry.
+    OfLastEntry,
+    /// The outcomes of an item's writes. The owners' dedup histories keep what the record has no room for.
+    OfAllEntries,
+}
+
+impl DedupPolicy {
+    /// For the keys of any bucket but a table. No attempt that is older than `attempt_age_ms` is accepted.
+    pub fn of_keys(attempt_age_ms: u64) -> Self {
+        let replies = KeptReplies::OfLastEntry;
+        Self { age_max_ms: attempt_age_ms, recent_ms: STALL_MS, recent_max: RECENT_ENTRIES_MAX, replies }
+    }
+
+    /// For the items of a table, whose SDKs may retry for `window_ms` without a timestamp.
+    pub fn of_items(window_ms: u64) -> Self {
+        let replies = KeptReplies::OfAllEntries;
+        Self { age_max_ms: window_ms, recent_ms: u64::MAX, recent_max: RECENT_ITEM_ENTRIES_MAX, replies }
+    }
+}
+
 /// What the history of a hot item knows of some requests of one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Recalled {
@@ -67,8 +103,6 @@ pub(super) struct DedupEntries {
     recalled: Option<Box<Recalled>>,
     /// No part of the record: the outcomes of an item that the batch has evicted, or has recalled for a retry.
     evicted_outcomes: Vec<(Entry, Bytes)>,
-    /// No part of the record: whether `replies` are the outcomes of an item, which a native write must keep too.
-    pub(super) is_of_item: bool,
 }
 
 impl DedupEntries {
@@ -112,7 +146,7 @@ impl DedupEntries {
     pub(super) fn ids_in_doubt(&self, operations: &[Operation]) -> BTreeSet<u64> {
         let mut ids = BTreeSet::new();
         for operation in operations {
-            if operation.is_write() && self.may_have_evicted(operation) && self.find(operation).is_none() {
+            if operation.is_write() && self.may_have_evicted(operation) && self.entry(short_id(operation)).is_none() {
                 ids.insert(u64::from_be_bytes(short_id(operation)));
             }
         }
@@ -161,7 +195,7 @@ impl DedupEntries {
     }
 
     /// The verdict, the version and the kept replies of an earlier attempt.
-    pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64, Option<Bytes>)> {
+    pub(super) fn find(&self, operation: &Operation, kept: KeptReplies) -> Option<(Verdict, u64, Option<Payload>)> {
         let id = short_id(operation);
         let entry = self.entry(id)?;
         let mut rest = &entry[16..];
@@ -180,14 +214,22 @@ impl DedupEntries {
         if verdict == Verdict::Replies && failpoints::is_planted(PlantedBug::RunRepeatedCommands) {
             return None;
         }
-        if matches!(operation.change, Change::Item(_)) {
-            let outcome = if verdict == Verdict::Ok { Some(Bytes::new()) } else { self.outcome_of(entry) };
-            let reply = outcome.map(|outcome| encode(&ItemReply { outcome, entries: None }));
-            return Some((verdict, version, reply));
-        }
-        let has_replies = !self.is_of_item && !self.replies.is_empty() && self.entries.last()?[..8] == id;
-        Some((verdict, version, has_replies.then(|| self.replies.clone().into())))
-            .filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
+        let payload = match (&operation.change, kept) {
+            (Change::Port(_), KeptReplies::OfAllEntries) => {
+                let outcome = if verdict == Verdict::Ok { Some(Bytes::new()) } else { self.outcome_of(entry) };
+                let payload = outcome.map(|outcome| Payload::Item(ItemReply { outcome, entries: None }));
+                return Some((verdict, version, payload));
+            }
+            (Change::Port(write), KeptReplies::OfLastEntry) => {
+                let mut replies = write.port.rules.replies_of(verdict);
+                if !self.replies.is_empty() && self.entries.last()?[..8] == id {
+                    replies = Some(self.replies.clone().into());
+                }
+                replies.map(|replies| Payload::Commands { replies, len_near_limit: None })
+            }
+            _ => None,
+        };
+        if failpoints::is_planted(PlantedBug::IgnoreDedupEntries) { None } else { Some((verdict, version, payload)) }
     }
 
     /// Whether another attempt of an operation without an entry may have had an entry that is evicted.
@@ -232,19 +274,19 @@ impl DedupEntries {
         self.repeated = self.repeated.max(operation.stamp);
     }
 
-    pub(super) fn add(&mut self, operation: &Operation, mut verdict: Verdict, version: u64, replies: Option<&Bytes>) {
+    pub(super) fn add(&mut self, operation: &Operation, applied: &Applied, version: u64, kept: KeptReplies) {
+        let mut verdict = applied.verdict;
         let mut item_outcome = None;
-        match replies {
-            Some(reply) if matches!(operation.change, Change::Item(_)) => {
-                verdict = Verdict::Replies;
-                match ItemReply::decode(reply) {
-                    Some(ItemReply { outcome, .. }) if outcome.is_empty() => verdict = Verdict::Ok,
-                    Some(ItemReply { outcome, .. }) => item_outcome = Some(outcome),
-                    None => {}
-                }
+        match applied.payload.as_deref() {
+            Some(Payload::Item(reply)) if reply.outcome.is_empty() => verdict = Verdict::Ok,
+            Some(Payload::Item(reply)) => (verdict, item_outcome) = (Verdict::Replies, Some(reply.outcome.clone())),
+            // A native write to an item keeps the outcomes of the other writes.
+            _ if kept == KeptReplies::OfAllEntries => {}
+            Some(Payload::Commands { replies, .. })
+                if verdict == Verdict::Replies && replies.len() <= REPLIES_LEN_MAX =>
+            {
+                self.replies = replies.to_vec();
             }
-            _ if self.is_of_item => {}
-            Some(replies) if replies.len() <= REPLIES_LEN_MAX => self.replies = replies.to_vec(),
             _ => self.replies.clear(),
         }
         let (tag, number) = match verdict {
@@ -275,25 +317,21 @@ impl DedupEntries {
         }
     }
 
-    /// Like [`Self::evict`], for an item of a table, whose retries come within `window_ms`.
-    pub(super) fn evict_of_item(&mut self, before: usize, now: WallTime, window_ms: u64) {
-        let oldest = WallTime(now.0.saturating_sub(window_ms));
-        let count = self.excess(before, now, oldest, RECENT_ITEM_ENTRIES_MAX);
-        for entry in &self.entries[..count] {
-            if let Some(outcome) = item_outcomes::evict(&mut self.replies, &entry[..8]) {
-                self.evicted_outcomes.push((*entry, outcome));
+    /// Evicts entries after a batch that has found `before` entries.
+    pub(super) fn evict(&mut self, before: usize, now: WallTime, policy: &DedupPolicy) {
+        let oldest = WallTime(now.0.saturating_sub(policy.age_max_ms));
+        let last = &self.entries[self.len().saturating_sub(policy.recent_max)..];
+        let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= policy.recent_ms).count();
+        let excess = self.excess(before, now, oldest, recent);
+        for entry in self.entries.drain(..excess) {
+            self.evicted = self.evicted.max(stamp(&entry));
+            if policy.replies == KeptReplies::OfAllEntries
+                && let Some(outcome) = item_outcomes::evict(&mut self.replies, &entry[..8])
+            {
+                self.evicted_outcomes.push((entry, outcome));
             }
         }
         self.evicted_outcomes.retain(|(entry, _)| stamp(entry).time() >= oldest);
-        self.evict_first(count);
-    }
-
-    /// Evicts entries after a batch that has found `before` entries. No attempt stamped before `oldest` is accepted, and the
-    /// entries of the last `window_ms` stay if there is room.
-    pub(super) fn evict(&mut self, before: usize, now: WallTime, oldest: WallTime, window_ms: u64) {
-        let last = &self.entries[self.len().saturating_sub(RECENT_ENTRIES_MAX)..];
-        let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= window_ms).count();
-        self.evict_first(self.excess(before, now, oldest, recent));
     }
 
     /// The number of entries to evict if `recent` entries should stay.
@@ -304,12 +342,6 @@ impl DedupEntries {
         let kept = if is_failing_over { ENTRIES_MAX } else { wanted.clamp(ENTRIES_MIN, ENTRIES_MAX) };
         let aged = self.entries[..before].iter().take_while(|entry| stamp(entry).time() < oldest).count();
         self.entries.len().saturating_sub(kept).max(aged)
-    }
-
-    fn evict_first(&mut self, count: usize) {
-        for entry in self.entries.drain(..count) {
-            self.evicted = self.evicted.max(stamp(&entry));
-        }
     }
 }
 

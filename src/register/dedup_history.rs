@@ -1,5 +1,5 @@
-//! The dedup entries of hot items, which each owner keeps in memory after the records have evicted them
-//! (CONSENSUS.md, "Retries").
+//! The dedup entries of hot items, and the outcomes of all items, which each owner keeps in memory after the records
+//! have evicted them (CONSENSUS.md, "Retries").
 //!
 //! An SDK's retry has no stamp, so it may run only if all entries of the last minutes are known. A record has room for
 //! far fewer. The entries of successive records overlap, and an owner joins them into one list without a gap. An
@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::dedup::{DedupEntries, ENTRY_LEN, Entry, Recalled, id_of, stamp, version_of};
 use super::operation::Operation;
+use super::outcome_cache::OutcomeCache;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::message::register::{DedupHistoryPage, DedupHistoryPull};
@@ -32,10 +33,11 @@ const PAGE_ENTRIES: usize = 16 * 1024;
 const BACKFILL_ATTEMPTS: u8 = 20;
 
 /// The histories of one shard, by the hashes of their stored keys.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct DedupHistories {
     by_key: BTreeMap<[u64; 2], History>,
     entries: usize,
+    pub outcomes: OutcomeCache,
 }
 
 #[derive(Debug)]
@@ -53,9 +55,13 @@ impl DedupHistories {
     /// No shorter record is that of a hot item.
     pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
 
-    /// The bytes of all entries.
+    pub(crate) fn beside_record_cache(record_cache_bytes: usize) -> Self {
+        Self { by_key: BTreeMap::new(), entries: 0, outcomes: OutcomeCache::beside_record_cache(record_cache_bytes) }
+    }
+
+    /// The bytes of all entries and outcomes.
     pub fn bytes(&self) -> usize {
-        self.entries * ENTRY_LEN
+        self.entries * ENTRY_LEN + self.outcomes.bytes()
     }
 
     /// Makes the history of a key end with the entries of a record. Without an overlap, the history is reset.
@@ -81,8 +87,13 @@ impl DedupHistories {
         }
     }
 
-    /// Gives a record's entries what the history knows of the operations that they would refuse.
+    /// Gives a record's entries the evicted entries and outcomes that the retries among `operations` need.
     pub(super) fn recall(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
+        self.recall_entries(key, record, operations);
+        record.recall_outcomes(operations, |entry| self.outcomes.recall(key, entry));
+    }
+
+    fn recall_entries(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
         let wanted = record.ids_in_doubt(operations);
         if wanted.is_empty() {
             return;
@@ -206,7 +217,8 @@ mod tests {
     use super::*;
     use crate::key::{KeyHash, PartitionId};
     use crate::keyspace::Keyspace;
-    use crate::register::{Change, Verdict};
+    use crate::register::dedup::KeptReplies;
+    use crate::register::{Applied, Change, DedupPolicy, Verdict};
     use crate::version::RequestId;
 
     #[derive(Debug, PartialEq)]
@@ -236,9 +248,9 @@ mod tests {
         for batch in Vec::from_iter(ids).chunks(50) {
             let before = record.len();
             for id in batch {
-                record.add(&repeat(*id), Verdict::Ok, *id, None);
+                record.add(&repeat(*id), &Applied::of(Verdict::Ok), *id, KeptReplies::OfAllEntries);
             }
-            record.evict_of_item(before, WallTime(100_000), 60_000);
+            record.evict(before, WallTime(100_000), &DedupPolicy::of_items(60_000));
             owner.follow(&key(), record);
         }
     }
@@ -246,7 +258,7 @@ mod tests {
     fn retry(id: u64, record: &DedupEntries, owner: &mut DedupHistories) -> Retry {
         let mut record = record.clone();
         owner.recall(&key(), &mut record, &[repeat(id)]);
-        match record.find(&repeat(id)) {
+        match record.find(&repeat(id), KeptReplies::OfAllEntries) {
             Some(_) => Retry::IsAnswered,
             None if record.may_have_evicted(&repeat(id)) => Retry::IsRefused,
             None => Retry::Runs,
@@ -258,9 +270,9 @@ mod tests {
         for (missed, old, unknown) in [(100, Retry::IsAnswered, Retry::Runs), (300, Retry::IsRefused, Retry::IsRefused)]
         {
             let mut record = DedupEntries::default();
-            let mut owner = DedupHistories::default();
+            let mut owner = DedupHistories::beside_record_cache(0);
             write(&mut record, 1..1000, &mut owner);
-            write(&mut record, 1000..1000 + missed, &mut DedupHistories::default());
+            write(&mut record, 1000..1000 + missed, &mut DedupHistories::beside_record_cache(0));
             write(&mut record, 2000..3000, &mut owner);
             assert_eq!(retry(1001, &record, &mut owner), old);
             assert_eq!(retry(5000, &record, &mut owner), unknown);
@@ -272,10 +284,10 @@ mod tests {
         let pages = 3 * PAGE_ENTRIES as u64;
         for (missed, unknown) in [(1, Retry::Runs), (1000, Retry::IsRefused)] {
             let mut record = DedupEntries::default();
-            let mut peer = DedupHistories::default();
-            write(&mut record, 1..missed, &mut DedupHistories::default());
+            let mut peer = DedupHistories::beside_record_cache(0);
+            write(&mut record, 1..missed, &mut DedupHistories::beside_record_cache(0));
             write(&mut record, 1000..pages, &mut peer);
-            let mut owner = DedupHistories::default();
+            let mut owner = DedupHistories::beside_record_cache(0);
 
             assert_eq!(retry(1001, &record, &mut owner), Retry::IsRefused);
             let mut pull = owner.take_due_backfills(WallTime(1)).pop().map(|(_, pull)| pull);
@@ -294,7 +306,7 @@ mod tests {
     #[test]
     fn the_entries_of_a_record_that_was_not_chosen_answer_no_retry() {
         let mut record = DedupEntries::default();
-        let mut owner = DedupHistories::default();
+        let mut owner = DedupHistories::beside_record_cache(0);
         write(&mut record, 1..1000, &mut owner);
         write(&mut record.clone(), 1000..1050, &mut owner);
         assert_eq!(retry(1001, &record, &mut owner), Retry::Runs);
@@ -307,7 +319,7 @@ mod tests {
     #[test]
     fn a_full_history_refuses_the_retries_of_the_entries_that_it_forgets() {
         let mut record = DedupEntries::default();
-        let mut owner = DedupHistories::default();
+        let mut owner = DedupHistories::beside_record_cache(0);
         write(&mut record, 1..ENTRIES_MAX as u64 + 1000, &mut owner);
         assert!(owner.by_key.values().all(|history| history.entries.len() <= ENTRIES_MAX));
         assert_eq!(retry(7, &record, &mut owner), Retry::IsRefused);

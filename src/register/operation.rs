@@ -3,18 +3,13 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
-use super::item::{ItemApplied, ItemChange, ItemEffect, ItemUse};
+use super::outcome::{Applied, Verdict};
+use super::port::{PortWrite, WriteTime, WriteUse};
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Expiry, RequestError, Sibling};
+use crate::message::client::{Expiry, Sibling};
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep};
-use crate::message::{Kind, decode, encode};
-use crate::redis::{Commands, CommandsRun, Effect, Failure, Reply, integer};
-use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
-
-/// The replies that Redis commands with a write may have, whatever the size of their key's value.
-const REPLIES_LEN_FREE: usize = 256 * 1024;
 
 /// One attempt of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,14 +40,12 @@ pub enum Change {
         bound: Option<i64>,
         expiry: Expiry,
     },
-    /// Redis commands.
-    Commands(Arc<Commands>),
+    /// Redis commands, or the write of an item of a table.
+    Port(Arc<PortWrite>),
     Transaction(Arc<TransactionChange>),
-    /// The write of an item of a table. Its outcome has an encoded `ItemReply`.
-    Item(Arc<ItemChange>),
 }
 
-/// A step of a transaction (TRANSACTIONS.md). Its outcome has an encoded `StepReply`.
+/// A step of a transaction (TRANSACTIONS.md).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionChange {
     /// Stores the result of `change` as an intent, if the operation's guard holds.
@@ -80,51 +73,6 @@ pub enum Guard {
     Value(Bytes),
 }
 
-/// The result of an operation, small enough for a dedup entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The value was changed. The number is the total of an increment.
-    Changed(i64),
-    /// A get, or the delete of a missing key.
-    Unchanged,
-    ConditionFailed,
-    /// An increment of this total would pass its bound, or the range of 64 bits.
-    OutOfRange(i64),
-    NotAnInteger,
-    /// The reply to one Redis command, which has changed the value or not.
-    Integer(i64),
-    Ok,
-    Nil,
-    /// Redis commands have other replies, or the operation is a step of a transaction.
-    Replies,
-    /// The key has an intent, whose encoded owner is in place of the replies. The operation has had no effect.
-    Blocked,
-}
-
-/// What the client of an operation is told.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
-    pub verdict: Verdict,
-    /// The version that the operation has written, or else has found.
-    pub version: u64,
-    /// The value that a get or a failed condition has found, if the register still has that version.
-    pub value: Option<Sibling>,
-    /// The encoded replies of [`Verdict::Replies`]; `None` for a retry whose replies were not kept.
-    pub replies: Option<Bytes>,
-    /// After Redis commands, the size of a collection that is near its limit.
-    pub len_near_limit: Option<usize>,
-}
-
-impl Outcome {
-    /// The owner of the intent for which the operation has to wait.
-    pub fn blocked_by(&self) -> Option<IntentOwner> {
-        if self.verdict != Verdict::Blocked {
-            return None;
-        }
-        decode(Kind(0), self.replies.as_ref()?).ok()
-    }
-}
-
 impl Operation {
     pub fn get() -> Self {
         let request = RequestId::new(0);
@@ -137,8 +85,8 @@ impl Operation {
 
     /// A stamp that no attempt of this write precedes.
     pub(super) fn earliest_stamp(&self) -> Stamp {
-        if let Change::Item(change) = &self.change
-            && let ItemUse::Retry(since) = change.usage
+        if let Change::Port(write) = &self.change
+            && let WriteUse::Retry(since) = write.usage
             && !failpoints::is_planted(PlantedBug::RunAForgottenRetry)
         {
             return Stamp::next(since, Stamp::ZERO);
@@ -159,52 +107,22 @@ impl Operation {
         !matches!(**step, TransactionChange::Prepare { .. })
     }
 
-    /// Whether the operation stores a value whatever the key holds, as a session does, and no lock.
-    pub(super) fn is_blind(&self) -> bool {
-        if self.guard != Guard::Always {
-            return false;
-        }
-        match &self.change {
-            Change::Commands(commands) => commands.calls.iter().all(|call| call.effect() != Effect::Update),
-            Change::Store { .. } => true,
-            // An item's expiry is an absolute time, and so starts no lease.
-            Change::Item(_) => true,
-            Change::Nothing | Change::Delete | Change::Increment { .. } | Change::Transaction(_) => false,
-        }
-    }
-
-    /// Refuses Redis commands of a cluster version that is not active, with `VersionInactive`.
-    pub fn require_version(&self, ring: &Ring) -> Result<(), RequestError> {
-        if let Change::Commands(commands) = &self.change {
-            for call in &commands.calls {
-                ring.require_version(call.since(), call.name())?;
-            }
-        }
-        Ok(())
-    }
-
     /// Whether a get knows of a vote above this ballot. That vote could be chosen later, unless the get writes.
     pub fn knows_vote_above(&self, ballot: Stamp) -> bool {
         !self.is_write() && self.stamp > ballot
     }
 
-    /// Whether `value` has an expiry, or the operation would read the time, as for a new expiry. Redis commands run on a
-    /// copy of the value to find out, so ask only while the time is unknown.
+    /// Whether `value` has an expiry, or the operation would read the time, as for a new expiry. A port may run its write on
+    /// a copy of the value to find out, so ask only while the time is unknown.
     pub(super) fn needs_time(&self, value: Option<&Sibling>) -> bool {
         if value.is_some_and(|old| old.expires_ms.is_some()) {
             return true;
         }
         match &self.change {
-            Change::Nothing | Change::Delete | Change::Transaction(_) | Change::Item(_) => false,
+            Change::Nothing | Change::Delete | Change::Transaction(_) => false,
             Change::Store { expiry, .. } => *expiry != Expiry::Never,
             Change::Increment { expiry, .. } => value.is_none() && *expiry != Expiry::Never,
-            Change::Commands(commands) => {
-                if failpoints::is_planted(PlantedBug::DemandTimeForAllCommands) {
-                    return true;
-                }
-                // A script that is declined now could fit its time in the next run.
-                commands.run(value.cloned(), WallTime::UNKNOWN).is_none_or(|run| run.has_read_time)
-            }
+            Change::Port(write) => write.port.rules.reads_time(write, value),
         }
     }
 
@@ -212,8 +130,10 @@ impl Operation {
     pub(super) fn apply(&self, current: &mut Option<Sibling>, version: u64, now: WallTime) -> Applied {
         let verdict = match &self.change {
             _ if !self.guard.holds(current.as_ref(), version) => Verdict::ConditionFailed,
-            Change::Commands(commands) => return run(current, commands, now),
-            Change::Item(change) => return write_item(current, change, self.stamp.time()),
+            Change::Port(write) => {
+                let time = WriteTime { of_proposer: now, of_request: self.stamp.time() };
+                return write.port.rules.apply(write, current, time);
+            }
             // The register runs the steps of transactions itself.
             Change::Nothing | Change::Transaction(_) => Verdict::Unchanged,
             Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
@@ -224,71 +144,7 @@ impl Operation {
             }
             Change::Increment { delta, bound, expiry } => increment(current, *delta, *bound, expiry.time_from(now)),
         };
-        Applied { verdict, has_changed: matches!(verdict, Verdict::Changed(_)), replies: None, len_near_limit: None }
-    }
-}
-
-pub(super) struct Applied {
-    pub verdict: Verdict,
-    pub has_changed: bool,
-    pub replies: Option<Bytes>,
-    pub len_near_limit: Option<usize>,
-}
-
-fn run(current: &mut Option<Sibling>, commands: &Commands, now: WallTime) -> Applied {
-    let unchanged = |replies: Vec<Reply>| Applied {
-        verdict: Verdict::Replies,
-        has_changed: false,
-        replies: Some(encode(&replies)),
-        len_near_limit: None,
-    };
-    let Some(CommandsRun { mut key, replies, .. }) = commands.run(current.clone(), now) else {
-        return unchanged(Vec::new());
-    };
-    // The calls may be a transaction, which must not stop halfway.
-    let calls = &commands.calls;
-    // A script could return the same errors after a write, so its calls are declined instead.
-    let errors = if commands.has_script() { 0 } else { calls.len() };
-    let refused = || unchanged(vec![Reply::Error(Failure::TOO_MUCH_WORK); errors]);
-    if key.charge(0).is_err() || replies.len() > 1 && replies.iter().any(Reply::is_over_a_limit) {
-        return refused();
-    }
-    let verdict = match replies[..] {
-        [Reply::Integer(number)] => Verdict::Integer(number),
-        [Reply::Ok] => Verdict::Ok,
-        [Reply::Nil] => Verdict::Nil,
-        _ => Verdict::Replies,
-    };
-    let replies = (verdict == Verdict::Replies).then(|| encode(&replies));
-    let (has_changed, len_near_limit) = (key.is_changed, key.len_near_limit());
-    let next = key.into_value();
-    // The replies wait for the quorum, beside those of many other keys, so a small value must not give large replies.
-    let values_len: usize = current.iter().chain(&next).map(|own| own.value.len()).sum();
-    let calls_len: usize = calls.iter().map(|call| 32 + call.arguments_len()).sum();
-    if replies.as_ref().is_some_and(|replies| replies.len() > REPLIES_LEN_FREE + 4 * (values_len + calls_len)) {
-        return refused();
-    }
-    *current = next;
-    Applied { verdict, has_changed, replies, len_near_limit }
-}
-
-fn write_item(current: &mut Option<Sibling>, change: &ItemChange, now: WallTime) -> Applied {
-    let ItemApplied { effect, reply } = change.table.items.apply(change, current.as_ref(), now);
-    let verdict = match effect {
-        ItemEffect::Fail => Verdict::ConditionFailed,
-        _ if change.usage == ItemUse::Check => Verdict::Unchanged,
-        ItemEffect::Keep => Verdict::Unchanged,
-        ItemEffect::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
-        ItemEffect::Store(value) => {
-            *current = Some(value);
-            Verdict::Changed(0)
-        }
-    };
-    Applied {
-        verdict,
-        has_changed: verdict == Verdict::Changed(0),
-        replies: Some(encode(&reply)),
-        len_near_limit: None,
+        Applied { is_blind: matches!(self.change, Change::Store { .. }), ..Applied::of(verdict) }
     }
 }
 
@@ -303,8 +159,15 @@ impl Guard {
     }
 }
 
+/// Takes only canonical text: no plus sign, no leading zero, and no `-0`. The increments of all protocols read a stored
+/// value with this function.
+pub fn parse_integer(text: &[u8]) -> Option<i64> {
+    let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) && text.len() <= 20;
+    if is_canonical { std::str::from_utf8(text).ok()?.parse().ok() } else { None }
+}
+
 fn increment(current: &mut Option<Sibling>, delta: i64, bound: Option<i64>, expires_ms: Option<u64>) -> Verdict {
-    let Ok(before) = current.as_ref().map_or(Ok(0), |current| integer(&current.value)) else {
+    let Some(before) = current.as_ref().map_or(Some(0), |current| parse_integer(&current.value)) else {
         return Verdict::NotAnInteger;
     };
     let is_within = |total: &i64| bound.is_none_or(|bound| if delta < 0 { *total >= bound } else { *total <= bound });

@@ -139,8 +139,8 @@ mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
     use crate::keyspace::Keyspace;
-    use crate::register::dedup::DedupEntries;
-    use crate::register::{Change, Operation, Verdict};
+    use crate::register::dedup::{DedupEntries, KeptReplies};
+    use crate::register::{Applied, Change, Operation, Verdict};
     use crate::version::RequestId;
 
     const MIB: usize = 1024 * 1024;
@@ -158,7 +158,7 @@ mod tests {
             ..Operation::get()
         };
         let mut record = DedupEntries::default();
-        record.add(&write, Verdict::Replies, version, None);
+        record.add(&write, &Applied::of(Verdict::Replies), version, KeptReplies::OfAllEntries);
         record.entries()[0]
     }
 

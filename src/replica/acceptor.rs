@@ -14,8 +14,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, DedupHistories, FencePurpose, Fenced, OutcomeCache, Promises, Proposal, Proposed, Register, Round,
-    Stage, Standing,
+    self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -67,13 +66,8 @@ impl<A: Clone> Replica<A> {
         &mut self.dedup_histories
     }
 
-    pub fn outcome_cache(&mut self) -> &mut OutcomeCache {
-        &mut self.outcome_cache
-    }
-
-    /// The memory of the dedup histories and the outcome cache.
     pub fn dedup_bytes(&self) -> usize {
-        self.dedup_histories.bytes() + self.outcome_cache.bytes()
+        self.dedup_histories.bytes()
     }
 
     /// Sets the promises that were loaded from the store.
@@ -182,7 +176,7 @@ impl<A: Clone> Replica<A> {
             AcceptorRequest::Accept(ref record, _) => return self.accept(command, stage, record, found, effects),
             AcceptorRequest::AcceptWithOutcomes(ref accept) => {
                 for outcome in &accept.outcomes {
-                    self.outcome_cache.insert(outcome);
+                    self.dedup_histories.outcomes.insert(outcome);
                 }
                 return self.accept(command, stage, &accept.record, found, effects);
             }
@@ -318,8 +312,7 @@ impl<A: Clone> Replica<A> {
         self.refuse_unless(record.stamp().0 <= before.0, slice)?;
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
         if proposal.table.is_some() {
-            state.recall_entries(&command.key, &mut self.dedup_histories, proposal);
-            state.recall_outcomes(&command.key, &mut self.outcome_cache, proposal);
+            state.recall(&command.key, &mut self.dedup_histories, proposal);
         }
         let outcomes = register::apply(&mut state, proposal, before);
         if state.starts_lease && proposal.pulled.is_none() {
@@ -336,7 +329,7 @@ impl<A: Clone> Replica<A> {
         let growth = state.growth;
         let mut evicted = Vec::new();
         if proposal.table.is_some() {
-            evicted = state.cache_outcomes(&command.key, &mut self.outcome_cache);
+            evicted = state.cache_outcomes(&command.key, &mut self.dedup_histories);
         }
         record.write(state.into_version(ballot, dot), ConflictRule::Linearizable);
         if let Some(disk) = disk_space::refuses_proposal(self.policy.disk, growth, found, &record) {

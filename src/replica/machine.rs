@@ -26,7 +26,7 @@ use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
-use crate::register::{DedupHistories, OutcomeCache};
+use crate::register::DedupHistories;
 use crate::store::{
     Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
@@ -45,7 +45,6 @@ pub struct Replica<A> {
     pub(super) large_reads: LargeReads<A>,
     pub(super) holds: Holds<A>,
     pub(super) dedup_histories: DedupHistories,
-    pub(super) outcome_cache: OutcomeCache,
     /// The verified time for the replies to pulls, or [`WallTime::UNKNOWN`].
     pub(super) verified_time: WallTime,
     failed: Option<StoreError>,
@@ -62,8 +61,7 @@ impl<A: Clone> Replica<A> {
             write_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             holds: Holds::default(),
-            dedup_histories: DedupHistories::default(),
-            outcome_cache: OutcomeCache::beside_record_cache(cache_bytes),
+            dedup_histories: DedupHistories::beside_record_cache(cache_bytes),
             verified_time: WallTime::UNKNOWN,
             failed: None,
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 18] = [
+const ALLOWED: [(&str, &str); 17] = [
     ("cartwheel-wire", "the types that clients share"),
     ("bytes", "values travel from frame to store as slices of one buffer"),
     ("chacha20poly1305", "the cipher that seals cursors; key and nonce are arguments"),
@@ -14,7 +14,6 @@ const ALLOWED: [(&str, &str); 18] = [
     ("derive_more", "sums of counters, field by field, at compile time only"),
     ("rmp", "records are MessagePack, written field by field"),
     ("rmp-serde", "message bodies are MessagePack, to and from bytes in memory"),
-    ("rustc_apfloat", "the arithmetic of INCRBYFLOAT, in software"),
     ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
     ("serde", "messages and configuration derive their encoding"),
     ("serde_bytes", "byte strings in MessagePack without seven times the cost"),

@@ -17,9 +17,10 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 14] = [
+const PACKAGES: [&str; 15] = [
     "ports/redis/lua",
     "ports/redis",
+    "ports/redis/commands",
     "clients/backup",
     "wire",
     "src",

@@ -268,7 +268,7 @@ async fn start_node(
         host: Arc::new(NoFacts),
         fatal,
         versions: VersionRange { max: newest.unwrap_or(PROTOCOL_VERSIONS.max), ..PROTOCOL_VERSIONS },
-        item_rules: None,
+        ports: Default::default(),
     };
     start(options).await
 }

@@ -3,7 +3,7 @@
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
-use cartwheel::redis::{Call, Environment, Key, KeyCommand, Keys, run_for_script};
+use cartwheel_redis::{Call, Environment, Key, KeyCommand, Keys, run_for_script};
 use cartwheel::time::WallTime;
 use cartwheel_resp::Parser;
 

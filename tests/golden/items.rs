@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use cartwheel::bucket::Bucket;
 use cartwheel::message::client::Sibling;
 use cartwheel::register::{
-    Change, EntryChanges, ItemApplied, ItemChange, ItemEffect, ItemReply, ItemRules, ItemUse, Operation, TableRules,
+    Applied, Change, EntryChanges, ItemReply, Operation, Payload, Port, PortRules, PortWrite, Verdict, WriteTime,
+    WriteUse,
 };
-use cartwheel::table::TableSchema;
-use cartwheel::time::WallTime;
 use cartwheel::version::RequestId;
 use cartwheel_items::{
     Action, CapacityDetail, Condition, Invalid, Item, ItemWrite, ReturnValues, Returns, Scope, Update, WriteOutcome,
@@ -32,16 +32,21 @@ const CONDITION: &str = "a = :bs AND a <> :b OR NOT a < :n OR a <= :n OR size(a)
 
 #[test]
 fn the_replies_and_the_records_of_items_keep_their_form() {
-    let table = TableRules { schema: Arc::new(schema()), items: Arc::new(StoreTheWrite) };
-    let change = ItemChange { table, key: "milk".into(), write: r#"{"id":{"S":"7"}}"#.into(), usage: ItemUse::Write };
+    let port =
+        Port { bucket: Arc::new(Bucket::of_table("things".to_owned(), schema())), rules: Arc::new(StoreTheWrite) };
     let request = RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_ee07);
-    let record = proposed(vec![Operation { change: Change::Item(Arc::new(change)), request, ..Operation::get() }]);
+    let write =
+        PortWrite { port, key: "milk".into(), body: r#"{"id":{"S":"7"}}"#.into(), usage: WriteUse::Write, request };
+    let record = proposed(vec![Operation { change: Change::Port(Arc::new(write)), request, ..Operation::get() }]);
     assert!(record.windows(OUTCOME.len()).any(|bytes| bytes == OUTCOME));
-    HexFile::new("item", "The reply to Operation::WriteItem, and its record: src/register/item.rs, item_outcomes.rs.")
-        .section("reply: an outcome and index entries", &encoded(&reply()))
-        .section("reply: a retry that returns nothing", &encoded(&ItemReply::default()))
-        .section("record: an item that keeps an outcome", &record)
-        .check();
+    HexFile::new(
+        "item",
+        "The reply to Operation::WriteItem, and its record: src/register/item_reply.rs, item_outcomes.rs.",
+    )
+    .section("reply: an outcome and index entries", &encoded(&reply()))
+    .section("reply: a retry that returns nothing", &encoded(&ItemReply::default()))
+    .section("record: an item that keeps an outcome", &record)
+    .check();
 }
 
 #[test]
@@ -91,17 +96,9 @@ fn reply() -> ItemReply {
 #[derive(Debug)]
 struct StoreTheWrite;
 
-impl ItemRules for StoreTheWrite {
-    fn apply(&self, change: &ItemChange, _: Option<&Sibling>, _: WallTime) -> ItemApplied {
-        let item = Sibling { value: change.write.clone(), attributes: None, expires_ms: None };
-        ItemApplied { effect: ItemEffect::Store(item), reply: reply() }
-    }
-
-    fn check(&self, _: &TableSchema, _: &[u8], _: &[u8]) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn expiry(&self, _: &TableSchema, _: &[u8], _: WallTime) -> Option<u64> {
-        None
+impl PortRules for StoreTheWrite {
+    fn apply(&self, write: &PortWrite, value: &mut Option<Sibling>, _: WriteTime) -> Applied {
+        *value = Some(Sibling { value: write.body.clone(), attributes: None, expires_ms: None });
+        Applied { payload: Some(Payload::Item(reply()).into()), ..Applied::of(Verdict::Changed(0)) }
     }
 }

@@ -15,7 +15,9 @@ use cartwheel::message::transaction::{
 };
 use cartwheel::message::{Kind, decode, encode};
 use cartwheel::node::{NodeId, OperationId, ShardId};
-use cartwheel::register::{Ballot, Change, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange};
+use cartwheel::register::{
+    Ballot, Change, DedupPolicy, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange,
+};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{Durability, SliceId, StoredKey};
 use cartwheel::time::WallTime;
@@ -198,6 +200,8 @@ fn written_by(changes: Vec<Change>) -> Bytes {
 /// The record that a new replica proposes for one batch of operations.
 pub fn proposed(operations: Vec<Operation>) -> Bytes {
     let stamp = Stamp::next(NOW, Stamp::ZERO);
+    let is_item = operations.iter().any(|operation| matches!(operation.change, Change::Port(_)));
+    let dedup = if is_item { DedupPolicy::of_items(60_000) } else { DedupPolicy::of_keys(60_000) };
     let proposal = Proposal {
         round: ROUND,
         operations: operations.into_iter().map(|operation| Operation { stamp, ..operation }).collect(),
@@ -208,7 +212,7 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
         renews_expiry: false,
         skew_ms: 0,
         attempt_age_ms: 60_000,
-        dedup_window_ms: 0,
+        dedup,
         shortage: None,
         table: None,
     };

@@ -7,7 +7,9 @@ use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::Expiry;
 use cartwheel::message::register::{AcceptReason, AcceptorReply, AcceptorRequest};
-use cartwheel::register::{Ballot, Change, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage};
+use cartwheel::register::{
+    Ballot, Change, DedupPolicy, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage,
+};
 use cartwheel::replica::{Action, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::{Moment, WallTime};
@@ -43,7 +45,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         renews_expiry: false,
         skew_ms: 0,
         attempt_age_ms: 1,
-        dedup_window_ms: 0,
+        dedup: DedupPolicy::of_keys(1),
         shortage: None,
         table: None,
     };

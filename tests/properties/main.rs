@@ -46,7 +46,7 @@ mod read_bytes;
 mod rebalance_reads;
 mod record_sizes;
 mod records;
-mod redis_versions;
+mod redis_rules;
 mod replication_rules;
 mod retried_adds;
 mod retries;

@@ -19,7 +19,7 @@ use super::position::{KEY_PREFIX, Position};
 use super::schedule::{Swept, Visited};
 use crate::index_entries::{IndexEntries, decoded};
 use crate::invocation::Invocation;
-use crate::rules::expiry_of;
+use crate::rules::{DERIVE_EXPIRY, ItemOutcome, expiry_of};
 use crate::session::Session;
 use crate::tables::{revise, table_of};
 
@@ -181,14 +181,16 @@ impl Visit<'_> {
             if let Some(stored) = state.values.first()
                 && stored.expires_ms != expiry_of(&self.table.schema, &decoded(&stored.value)?, now)
             {
-                let refresh = Operation::WriteItem { write: Bytes::new(), is_retry: false };
+                let refresh = Operation::WriteItem { write: DERIVE_EXPIRY, is_retry: false };
                 puts.push(KeyRequest::Put(self.session.put(&self.bucket.name, key.clone(), refresh)));
             }
         }
         for reply in self.session.send(puts).await {
             let done = reply?.into_put().map_err(RequestError::bad_reply)?;
-            let revision = ItemReply::decode(&done.replies.unwrap_or_default()).unwrap_or_default().outcome;
-            if revision[..] < self.table.schema.revision.to_be_bytes()[..] {
+            let reply = ItemReply::decode(&done.replies.unwrap_or_default()).unwrap_or_default();
+            let outcome = ItemOutcome::of_derived_expiry(&reply.outcome);
+            if !matches!(outcome, Some(ItemOutcome::ExpiryDerived(revision)) if revision >= self.table.schema.revision)
+            {
                 let cause = "an owner has not heard of the table's time to live yet".to_owned();
                 return Err(RequestError::NotServing { node: self.session.gateway.node(), cause });
             }

@@ -1,6 +1,6 @@
 //! The arguments of a library function, with the checks and the errors of Lua's own functions.
 
-use cartwheel::redis::printable;
+use cartwheel_redis::printable;
 use mlua::{Error, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Table, Value};
 
 use crate::run::failure;

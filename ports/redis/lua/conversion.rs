@@ -1,7 +1,7 @@
 //! Redis' conversions between replies and Lua values. Scripts see replies as RESP2 has them.
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, Reply, double_text};
+use cartwheel_redis::{Failure, Reply, double_text};
 use mlua::{Lua, LuaString, Result, Table, Value};
 
 use crate::arguments::{number_of, type_name};

@@ -23,8 +23,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, Interpreter, Keys, Reply, Script, ScriptBudget, ScriptLimit, ScriptLimits};
 use cartwheel::time::Moment;
+use cartwheel_redis::{Failure, Interpreter, Keys, Reply, Script, ScriptBudget, ScriptLimit, ScriptLimits};
 
 use machine::{Collector, Machine};
 pub use redis_library::{REDIS_VERSION, sha1_hex};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel::limits::REDIS_SCRIPT_LEN_MAX;
-use cartwheel::redis::{Failure, Keys, Reply, Script, ScriptBudget, ScriptLimit};
+use cartwheel_redis::{Failure, Keys, Reply, Script, ScriptBudget, ScriptLimit};
 use mlua::{Function, HookTriggers, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 
 use crate::run::{self, Clock, Run, SANDBOX_NAME, SCRIPT_NAME, Stop};

@@ -1,7 +1,7 @@
 //! The table `redis` of scripts.
 
 use bytes::Bytes;
-use cartwheel::redis::{Failure, Reply, double_text, run_for_script};
+use cartwheel_redis::{Failure, Reply, double_text, run_for_script};
 use mlua::{Lua, Result, Table, Value};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 

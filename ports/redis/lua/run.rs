@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cartwheel::redis::{Keys, ScriptBudget, ScriptLimit};
 use cartwheel::time::Moment;
+use cartwheel_redis::{Keys, ScriptBudget, ScriptLimit};
 use mlua::{AppDataRefMut, Error, Lua, Result, Value};
 
 pub type Clock = Arc<dyn Fn() -> Moment + Send + Sync>;

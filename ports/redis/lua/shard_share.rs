@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cartwheel::redis::ScriptBudget;
 use cartwheel::time::Moment;
+use cartwheel_redis::ScriptBudget;
 
 /// The time that scripts may take beyond half of the thread's time.
 const BURST: Duration = Duration::from_millis(2);

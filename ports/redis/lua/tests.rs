@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cartwheel::redis::{Call, Environment};
+use cartwheel_redis::{Call, Environment};
 
 use super::*;
 

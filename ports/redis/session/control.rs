@@ -6,14 +6,14 @@ use cartwheel::cluster::RedisDatabase;
 use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
-use cartwheel::redis::{Call, Failure, Reply, integer, is, printable};
 use cartwheel_actors::runtime::tls::Security;
 use cartwheel_lua::REDIS_VERSION;
+use cartwheel_redis::{Call, Failure, Reply, integer, is, printable};
 
 use super::{NO_LOGIN, Session};
 use crate::database::LOOKUP_TIMEOUT_MS;
-use crate::errors;
 use crate::notifications::Matching;
+use cartwheel_redis::errors;
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketSizes, Get};
-use cartwheel::redis::{Reply, is};
 use cartwheel_lua::REDIS_VERSION;
+use cartwheel_redis::{Reply, is};
 use tokio::time::Instant;
 
 use super::Session;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::limits::CLIENT_NAME_LEN_MAX;
 use cartwheel::message::client::{ALL_BUCKETS, Role};
-use cartwheel::redis::{Failure, Reply, is, printable, time_reply};
+use cartwheel_redis::{Failure, Reply, is, printable, time_reply};
 
 use super::{NO_LOGIN, Session};
 use crate::clients::Client;

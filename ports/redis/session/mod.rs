@@ -20,20 +20,20 @@ use bytes::Bytes;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::redis::{Batch, Call, Calls, Effect, Failure, Reply, Shape, Watched, is, printable};
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
+use cartwheel_redis::{Batch, Call, Calls, Effect, Failure, Reply, Shape, Watched, is, printable};
 use tokio::time::Instant;
 
 use crate::clients::Client;
 use crate::database::Database;
-use crate::errors;
 use crate::notifications::Subscriptions;
 use crate::output::Output;
 use crate::shared::Shared;
 use crate::table::{self, Allowed, Command, Handling};
 use crate::unsupported;
+use cartwheel_redis::errors;
 use transaction::Transaction;
 
 /// The time limit of a batch. It is below the five seconds after which client libraries send a command again.

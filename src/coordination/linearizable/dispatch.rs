@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::request::{Request, operation_of};
 use super::routing::Route;
 use super::state::{Linearizable, Task};
-use super::table::{Table, retry_window_ms, rules_of};
+use super::table::{Table, retry_window_ms};
 use crate::coordination::explaining;
 use crate::coordination::machine::Coordinator;
 use crate::coordination::plan::options;
@@ -18,7 +18,7 @@ use crate::failure::{Concern, remote_owners};
 use crate::message::client::{ClientReply, ErrorKind, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::{NodeId, OperationId};
-use crate::register::{Operation, Voters};
+use crate::register::{Change, Operation, Port, Voters};
 use crate::ring::Target;
 use crate::store::SliceId;
 use crate::time::{Moment, WallTime};
@@ -156,15 +156,17 @@ impl<C> Proposer<'_, C> {
         }
         let Request { message, target, .. } = request;
         let table = if target.bucket.table.is_some() { Some(self.table(target)?) } else { None };
-        let interpreter = self.machine.interpreter.as_ref();
-        let operation = operation_of(message, target, &self.machine.secret, interpreter, table.as_ref())?;
+        let redis = self.machine.ports.redis.as_ref();
+        let operation = operation_of(message, target, &self.machine.secret, redis, table.as_ref())?;
         let is_repeat = is_repeat || operation.is_repeat;
         let quorum = target.quorum(&options(message))?;
         if !operation.is_write() {
             request.operation = operation;
             return Ok(());
         }
-        operation.require_version(&self.machine.ring)?;
+        if let Change::Port(write) = &operation.change {
+            write.port.rules.admit(write, &self.machine.ring)?;
+        }
         // Paxos waits for a plain majority, so a request can't ask for more replicas or for certain zones.
         let majority = target.bucket.w.count().max(voters.required);
         if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
@@ -203,12 +205,12 @@ impl<C> Proposer<'_, C> {
     }
 
     fn table<'t>(&self, target: &'t Target) -> Result<Table<'t>, RequestError> {
-        let Some(rules) = rules_of(&target.bucket, self.machine.item_rules.as_ref()) else {
+        let Some(port) = Port::of(&target.bucket, self.machine.ports.tables.as_ref()) else {
             let cause = "its program lacks the rules of DynamoDB tables".to_owned();
             return Err(RequestError::NotServing { node: self.machine.node, cause });
         };
         let retry_window_ms = retry_window_ms(self.machine.options.attempt_age_max);
-        Ok(Table { rules, target, now: self.cluster_time(), retry_window_ms })
+        Ok(Table { port, target, now: self.cluster_time(), retry_window_ms })
     }
 
     /// Proposes a request if this node is its key's proposer, and otherwise forwards it to the proposer. The request

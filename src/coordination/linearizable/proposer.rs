@@ -27,14 +27,14 @@ use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
 use super::request::Request;
 use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
-use super::table::{retry_window_ms, rules_of};
+use super::table::retry_window_ms;
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::{Rank, Ranking, Sickness};
 use crate::limits::TRANSACTION_OUTCOME_KEPT;
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
-use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
+use crate::register::{DedupPolicy, LeaseClock, Outcome, Port, Proposal, Register, Round, Voters};
 use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
 use crate::store::DiskUsage;
@@ -44,9 +44,6 @@ use crate::version::Record;
 
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
 const BATCH_MAX: usize = 256;
-
-/// A write that meets a stall is retried within this time.
-const DEDUP_WINDOW_MS: u64 = 300;
 
 /// The mean wait between two Prepares of a slice. The wait doubles while proposers keep preempting each other.
 const PREPARE_BACKOFF: Duration = Duration::from_millis(20);
@@ -235,7 +232,7 @@ impl<C> Proposer<'_, C> {
             // The clocks of two nodes may each be off by `offset_max`, in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
-            dedup_window_ms: DEDUP_WINDOW_MS,
+            dedup: DedupPolicy::of_keys(self.machine.options.attempt_age_max.as_millis() as u64),
             shortage: self.shortage(&target, &voters),
             table: None,
         };
@@ -248,9 +245,10 @@ impl<C> Proposer<'_, C> {
         if target.bucket.table.is_some() {
             // The target of a busy key passes from batch to batch, and so may have an old schema.
             let bucket = self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket);
-            proposal.table = rules_of(bucket, self.machine.item_rules.as_ref()).map(Box::new);
+            proposal.table = Port::of(bucket, self.machine.ports.tables.as_ref());
             // With the skew, an entry that is evicted for its age refuses no retry.
-            proposal.dedup_window_ms = retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms;
+            proposal.dedup =
+                DedupPolicy::of_items(retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms);
         }
         let action = Action::Propose(voters.stage, Box::new(proposal));
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
@@ -379,7 +377,7 @@ impl<C> Proposer<'_, C> {
             if let Ok(outcome) = &outcome
                 && let Some(owner) = outcome.blocked_by()
             {
-                self.block(request, owner);
+                self.block(request, owner.clone());
             } else {
                 self.finish(&mut request, outcome, poll);
             }

@@ -8,22 +8,23 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 use super::poll::Poll;
-use super::table::{Table, not_a_table};
+use super::table::{Table, needs_update_item, not_a_table};
 use crate::bucket::Bucket;
 use crate::coordination::client_write::{check_store, check_value, wrong_type};
 use crate::coordination::request::KeyRequest;
 use crate::message::client::{
-    self, ClientReply, Condition, Deleted, Expiry, Explain, Get, Got, ItemAction, ItemCondition, Part, Put, PutDone,
-    RequestError, Sibling, Store,
+    self, ClientReply, Condition, Deleted, ErrorKind, Expiry, Explain, Get, Got, ItemAction, ItemCondition, Part, Put,
+    PutDone, RequestError, Sibling, Store,
 };
 use crate::message::transaction::{AddressedStep, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
-use crate::redis::{Call, Commands, Environment, Flag, Interpreter, Reply};
-use crate::register::{Change, Guard, ItemUse, Operation, Outcome, TransactionChange, Verdict};
+use crate::register::{
+    Change, Guard, Operation, Outcome, Payload, Port, PortRules, PortWrite, TransactionChange, Verdict, WriteUse,
+};
 use crate::ring::Target;
 use crate::time::Moment;
-use crate::version::{Context, ContextSecret, Stamp};
+use crate::version::{Context, ContextSecret, RequestId, Stamp};
 
 /// A wildcard version, for the context of a get that asks only for metadata (`Part::Head`). A write with that context
 /// replaces any version.
@@ -70,10 +71,16 @@ impl<C> Request<C> {
         poll: &Poll,
         secret: &ContextSecret,
     ) -> Result<ClientReply, RequestError> {
-        let Outcome { verdict, version, value, replies, len_near_limit } = outcome;
-        let encoded_reply = |version, replies| encoded_reply(version, replies, len_near_limit);
-        if matches!(self.operation.change, Change::Item(_)) && verdict != Verdict::Blocked {
-            return Ok(encoded_reply(version, replies.ok_or(RequestError::RetryTooLate)?));
+        let Outcome { verdict, version, value, payload } = outcome;
+        if let Some(payload) = payload {
+            match *payload {
+                Payload::Commands { replies, len_near_limit } => {
+                    return Ok(encoded_reply(version, replies, len_near_limit));
+                }
+                Payload::Item(reply) => return Ok(encoded_reply(version, encode(&reply), None)),
+                Payload::Step(reply) => return Ok(encoded_reply(version, encode(&reply), None)),
+                Payload::Blocked(_) => {}
+            }
         }
         match verdict {
             Verdict::Unchanged if matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Ballot), .. })) => {
@@ -88,18 +95,15 @@ impl<C> Request<C> {
             }
             Verdict::Changed(total) => Ok(self.success(version, value, Some(total), secret)),
             Verdict::Unchanged => Ok(self.success(version, value, None, secret)),
-            Verdict::Integer(number) => Ok(encoded_reply(version, encode(&[Reply::Integer(number)]))),
-            Verdict::Ok => Ok(encoded_reply(version, encode(&[Reply::Ok]))),
-            Verdict::Nil => Ok(encoded_reply(version, encode(&[Reply::Nil]))),
-            // `replies` is `None` for a retry whose Redis commands have already run, if their replies were not kept.
-            Verdict::Replies => Ok(encoded_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
+            // The retry of a port's write that has run, and whose replies were not kept.
+            Verdict::Integer(_) | Verdict::Ok | Verdict::Nil | Verdict::Replies => Err(RequestError::RetryTooLate),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
                 Err(RequestError::ConditionFailed { exists: version > 0, version: Some(version), value })
             }
             Verdict::OutOfRange(total) => Err(out_of_range(&self.operation.change, total)),
             Verdict::NotAnInteger => Err(RequestError::NotAnInteger),
-            // The proposer keeps a blocked request, unless the intent's owner does not decode.
+            // Not reached: the proposer keeps a blocked request.
             Verdict::Blocked => Err(RequestError::overloaded()),
         }
     }
@@ -171,7 +175,7 @@ pub(super) fn operation_of(
     message: &KeyRequest,
     target: &Target,
     secret: &ContextSecret,
-    interpreter: Option<&Arc<dyn Interpreter>>,
+    redis: Option<&Arc<dyn PortRules>>,
     table: Option<&Table<'_>>,
 ) -> Result<Operation, RequestError> {
     let bucket = &target.bucket;
@@ -189,7 +193,8 @@ pub(super) fn operation_of(
         }
         KeyRequest::Put(Put { operation: client::Operation::WriteItem { write, is_retry }, request, .. }) => {
             let table = table.ok_or_else(|| not_a_table(bucket))?;
-            let change = table.write(write.clone(), if *is_retry { table.retry() } else { ItemUse::Write })?;
+            let change =
+                table.write(write.clone(), if *is_retry { table.retry() } else { WriteUse::Write }, *request)?;
             Ok(Operation { change, request: *request, is_repeat: *is_retry, ..Operation::get() })
         }
         _ if bucket.holds_transactions() => Err(written_only_by_nodes(bucket)),
@@ -198,7 +203,7 @@ pub(super) fn operation_of(
             Ok(Operation { change: Change::Delete, guard, request: delete.request, ..Operation::get() })
         }
         KeyRequest::Put(put) => {
-            let mut change = change_of(put, bucket, interpreter)?;
+            let mut change = change_of(put, bucket, redis)?;
             if let Some(table) = table {
                 table.admit(&mut change)?;
             }
@@ -233,7 +238,7 @@ fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result
                 ItemAction::Increment { delta, bound } => Change::Increment { delta, bound, expiry },
                 ItemAction::WriteItem { write, is_check } => {
                     let table = table.ok_or_else(|| not_a_table(bucket))?;
-                    table.write(write, if is_check { ItemUse::Check } else { ItemUse::Write })?
+                    table.write(write, if is_check { WriteUse::Check } else { WriteUse::Write }, RequestId::new(0))?
                 }
             };
             if let Some(table) = table {
@@ -305,7 +310,7 @@ fn guard_of(
 }
 
 /// What a put does to a register. Fails for an invalid value or command, and for operations that registers lack.
-fn change_of(put: &Put, bucket: &Bucket, interpreter: Option<&Arc<dyn Interpreter>>) -> Result<Change, RequestError> {
+fn change_of(put: &Put, bucket: &Arc<Bucket>, redis: Option<&Arc<dyn PortRules>>) -> Result<Change, RequestError> {
     let expiry = Expiry::or_ttl(put.expiry, bucket.ttl_ms);
     match put.operation {
         client::Operation::Store(ref store) => {
@@ -316,21 +321,14 @@ fn change_of(put: &Put, bucket: &Bucket, interpreter: Option<&Arc<dyn Interprete
         client::Operation::IncrementWithin { delta, bound } => {
             Ok(Change::Increment { delta, bound: Some(bound), expiry })
         }
+        client::Operation::Commands { .. } if bucket.table.is_some() => Err(needs_update_item(bucket)),
         client::Operation::Commands { ref calls, .. } => {
-            let Some(calls) = Call::decode_all(calls) else {
-                let cause = "unknown or malformed Redis commands".to_owned();
-                return Err(RequestError::Malformed { kind: Put::KIND.0, cause });
+            let Some(port) = Port::of(bucket, redis) else {
+                let message = "the proposer's program lacks the rules of Redis commands".to_owned();
+                return Err(RequestError::Other { kind: ErrorKind::NotAllowed, message });
             };
-            let Bucket { ttl_ms, value_len_max, .. } = *bucket;
-            let environment = Environment {
-                ttl_ms,
-                value_len_max,
-                // Commands that choose at random are seeded by the request id, which all attempts share.
-                seed: u128::from_be_bytes(put.request.0) as u64,
-                ..Environment::default()
-            };
-            let interpreter = if calls.iter().any(|call| call.has(Flag::Lua)) { interpreter.cloned() } else { None };
-            Ok(Change::Commands(Arc::new(Commands { key: put.key.clone(), calls, environment, interpreter })))
+            let (key, body) = (put.key.clone(), calls.clone());
+            Ok(Change::Port(Arc::new(PortWrite { port, key, body, usage: WriteUse::Write, request: put.request })))
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),

@@ -8,15 +8,16 @@ use cartwheel::config::Config;
 use cartwheel::membership::Bootstrap;
 use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
+use cartwheel::register::Ports;
 use cartwheel::store::Identity;
 use cartwheel::version::ContextSecret;
 use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{NodeOptions, StartError, begin};
-use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy, lua_interpreter};
+use cartwheel_actors::runtime::{Clock, LocalShards, Runtime, SeededEntropy};
 use cartwheel_dynamodb::{item_rules, start_indexer, start_port};
 use cartwheel_http::HttpServer;
-use cartwheel_resp::RespServer;
+use cartwheel_resp::{RespServer, command_rules, lua_interpreter};
 use toml::Table;
 
 use super::addresses::{Addresses, CLIENT_PORT};
@@ -199,11 +200,13 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
     let store = Arc::clone(&around.disk.store);
     let identity = store.memory().open(wanted)?;
     let (node, exited_nodes) = (around.node, around.exited_nodes.clone());
+    let clock: Arc<dyn Clock> = Arc::new(SimulatedClock::new(around.machine.clock.clone()));
+    let ports = Ports { redis: Some(command_rules(&clock)), tables: Some(item_rules()) };
     Ok(NodeOptions {
         config,
         runtime: Runtime {
             network: Arc::new(SimulatedNetwork { host: around.host.clone(), wires: around.wires.clone() }),
-            clock: Arc::new(SimulatedClock::new(around.machine.clock.clone())),
+            clock,
             entropy: Arc::new(SeededEntropy::new(seed)),
             shards: Arc::new(LocalShards),
             tls: None,
@@ -211,7 +214,7 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         },
         store: identity.store,
         bootstrap: Bootstrap::Implied,
-        item_rules: Some(item_rules()),
+        ports,
         extensions: around.extensions.iter().map(|(known, _)| known.clone()).collect(),
         shards: around.shards,
         record_cache_bytes,

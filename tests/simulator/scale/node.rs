@@ -60,7 +60,7 @@ impl Node {
         let wanted = Identity { store: StoreId(seed), node, cluster: self.config.cluster.id };
         let store = Arc::clone(&self.disk.store);
         let options = NodeOptions {
-            item_rules: None,
+            ports: Default::default(),
             config: self.config.clone(),
             store: store.memory().open(wanted).expect("the disk is its own").store,
             runtime: Runtime {

@@ -1,0 +1,77 @@
+//! What the Redis port of a node has met that an operator should know.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::message::client::{LargeCollection, RedisStatus};
+use crate::time::Moment;
+
+/// How long the status names a command.
+const COMMAND_SHOWN: Duration = Duration::from_secs(15 * 60);
+
+/// The most large collections that a node keeps track of.
+const COLLECTIONS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub struct RedisNotices {
+    pub refused: CommandCounts,
+    /// The commands that have run key by key, since they were too large for a transaction.
+    pub non_atomic: CommandCounts,
+    /// The collections near their limit, by database and key.
+    collections: BTreeMap<(u8, Bytes), LargeCollection>,
+}
+
+/// How often something has happened to each command, and when last.
+#[derive(Debug, Default)]
+pub struct CommandCounts(BTreeMap<String, (u64, Moment)>);
+
+impl CommandCounts {
+    /// Returns whether this is the first time for the command.
+    pub fn note(&mut self, command: &str, now: Moment) -> bool {
+        let (count, last) = self.0.entry(command.to_owned()).or_default();
+        *count += 1;
+        *last = now;
+        *count == 1
+    }
+
+    pub fn totals(&self) -> BTreeMap<String, u64> {
+        self.0.iter().map(|(command, (count, _))| (command.clone(), *count)).collect()
+    }
+
+    fn recent(&self, now: Moment) -> Vec<String> {
+        let recent = self.0.iter().filter(|(_, (_, last))| now.since(*last) < COMMAND_SHOWN);
+        recent.map(|(command, _)| command.clone()).collect()
+    }
+}
+
+impl RedisNotices {
+    /// Notes a collection of `bytes` that is near its `limit`. `name` is the printable form of its key.
+    pub fn note_collection(&mut self, database: u8, key: &[u8], name: String, bytes: usize, limit: usize) {
+        let collection = LargeCollection { database, key: name, bytes: bytes as u64, limit: limit as u64 };
+        self.collections.insert((database, Bytes::copy_from_slice(key)), collection);
+        if self.collections.len() > COLLECTIONS_MAX
+            && let Some((smallest, _)) = self.collections.iter().min_by_key(|(_, collection)| collection.bytes)
+        {
+            self.collections.remove(&smallest.clone());
+        }
+    }
+
+    pub fn forget_collection(&mut self, database: u8, key: Bytes) {
+        self.collections.remove(&(database, key));
+    }
+
+    /// The database and the key of each large collection.
+    pub fn collections(&self) -> Vec<(u8, Bytes)> {
+        self.collections.keys().cloned().collect()
+    }
+
+    pub fn status(&self, now: Moment) -> RedisStatus {
+        RedisStatus {
+            refused_commands: self.refused.recent(now),
+            non_atomic_commands: self.non_atomic.recent(now),
+            large_collections: self.collections.values().cloned().collect(),
+        }
+    }
+}
