@@ -28,6 +28,7 @@ pub mod quorum;
 pub mod register;
 pub mod repair;
 pub mod replica;
+pub mod retries;
 pub mod ring;
 pub mod store;
 pub mod transaction;

@@ -209,7 +209,7 @@ impl OutcomeCounters {
             Ok(_) => &mut self.ok,
             Err(RequestError::Overloaded { .. }) => &mut self.overloaded,
             Err(RequestError::TimedOut { .. }) => &mut self.timed_out,
-            Err(error) if error.is_worth_a_retry() => &mut self.unavailable,
+            Err(error) if error.is_retryable() => &mut self.unavailable,
             Err(_) => &mut self.refused,
         } += 1;
     }

@@ -245,7 +245,7 @@ pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
 
 /// The error for a change that members may have voted for. A refusal would promise that the change never takes effect.
 pub(super) fn undecided(error: RequestError) -> RequestError {
-    if error.leaves_the_outcome_open() || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
+    if error.is_ambiguous() || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
         return error;
     }
     match error {

@@ -12,16 +12,21 @@ use cartwheel::message::client::{
     ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, Operation, Part, Put, PutDone, QuorumOptions,
     RequestError, Sibling, Store,
 };
+use cartwheel::retries::{Exception, Idempotency, RetryPolicy};
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use tokio::time::Instant;
 
 use super::{Caller, Gateway};
-use crate::runtime::Reservation;
+use crate::runtime::{Reservation, retry};
 
-/// The most rounds of an operation whose key others keep changing, and the most timestamps of one write.
+/// The most rounds of an operation whose key others keep changing.
 const ROUNDS_MAX: usize = 8;
+
+/// A write gets new timestamps until the time of a new bucket, which is at most some milliseconds ahead.
+const NEW_TIMESTAMPS: RetryPolicy =
+    RetryPolicy { time_limit: Duration::from_millis(100), backoff_max: Duration::from_millis(20) };
 
 /// An operation on a key, from [`Gateway::key`]. All its requests share one timeout.
 pub struct KeyCall<'a> {
@@ -247,29 +252,32 @@ impl<'a> KeyCall<'a> {
     async fn write(&mut self, mut request: KeyRequest) -> Result<ClientReply, KeyError> {
         // The stamp must not be older than a bucket that the node has just learned of.
         self.bucket().await?;
-        let mut rounds = 1..ROUNDS_MAX;
-        loop {
+        // The bucket was just created or truncated. A remote client may have retried the write through another node
+        // meanwhile, so only that client may have it stamped again.
+        let may_stamp_again = self.time.is_none() && self.has_left.is_none();
+        let rule = |error: &RequestError| match error {
+            RequestError::WrongStamp { .. } if may_stamp_again => (Idempotency::AtMostOnce, Exception::None),
+            _ => (Idempotency::AtMostOnce, Exception::Never),
+        };
+        let attempt = async || {
             let stamp = Stamp::next(self.time.unwrap_or_else(|| self.gateway.time()), Stamp::ZERO);
             request.issue(Issued { stamp, is_final: false }, None);
             // The stamp precedes this check, so it is older than any write that follows the client's timeout.
             if self.has_left.is_some_and(|has_left| has_left()) {
-                return Err(KeyError::ClientLeft);
+                return Ok(Err(KeyError::ClientLeft));
             }
             match self.send(request.clone(), self.idempotency_key.is_some()).await {
-                Err(error) if self.time.is_some() => return Err(error.into()),
-                // The bucket was just created or truncated. A remote client may have repeated the write through another
-                // node meanwhile, so only that client may have it stamped again.
-                Err(RequestError::WrongStamp { .. }) if self.has_left.is_none() && rounds.next().is_some() => {}
-                Err(RequestError::Outranked { context, time_ms }) => {
+                Err(RequestError::Outranked { context, time_ms }) if self.time.is_none() => {
                     if self.has_left.is_some_and(|has_left| has_left()) {
-                        return Err(KeyError::InDoubt(RequestError::Outranked { context, time_ms }));
+                        return Ok(Err(KeyError::InDoubt(RequestError::Outranked { context, time_ms })));
                     }
                     request.issue(Issued { stamp, is_final: true }, Some(context));
-                    return self.send(request, true).await.map_err(KeyError::InDoubt);
+                    Ok(self.send(request.clone(), true).await.map_err(KeyError::InDoubt))
                 }
-                outcome => return Ok(outcome?),
+                outcome => outcome.map(Ok),
             }
-        }
+        };
+        retry(NEW_TIMESTAMPS, rule, attempt).await?
     }
 
     async fn send(&mut self, request: KeyRequest, repeated: bool) -> Result<ClientReply, RequestError> {

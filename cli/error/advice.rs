@@ -188,7 +188,7 @@ mod tests {
             endpoint: "127.0.0.1:7400".into(),
             cause: AttemptError::Refused(refusal.clone()),
             duration: Duration::from_millis(1),
-            in_doubt: refusal.leaves_the_outcome_open(),
+            in_doubt: refusal.is_ambiguous(),
         };
         Error::Refused { refusal, attempts: vec![attempt] }
     }

@@ -176,7 +176,7 @@ impl Pauses {
 
     /// Uses up one retry after a refusal, and returns the pause before it; `None` if the request must not be retried.
     pub(crate) fn after(&mut self, refusal: &RequestError) -> Option<Duration> {
-        if !refusal.is_worth_a_retry() {
+        if !refusal.is_retryable() {
             return None;
         }
         // Only the timeout ends the wait for a rate limit.

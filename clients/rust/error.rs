@@ -136,7 +136,7 @@ impl Error {
     /// After `true`, read the key or write again: at worst the value becomes a duplicate sibling. In a linearizable
     /// bucket the write may still be applied later, also after a read that has not shown it.
     pub fn outcome_is_unknown(&self) -> bool {
-        Attempt::any_in_doubt(self.attempts()) && !self.refusal().is_some_and(RequestError::settles_all_attempts)
+        Attempt::any_in_doubt(self.attempts()) && !self.refusal().is_some_and(RequestError::is_definite)
     }
 
     /// What the caller should do. The client has already retried within the deadline.
@@ -144,7 +144,7 @@ impl Error {
         match self {
             _ if self.outcome_is_unknown() => ErrorKind::OutcomeUnknown,
             // The request is a read, or a write that was not applied, so its outcome is known.
-            Self::Refused { refusal, .. } if refusal.leaves_the_outcome_open() => ErrorKind::Retry,
+            Self::Refused { refusal, .. } if refusal.is_ambiguous() => ErrorKind::Retry,
             Self::Refused { refusal, .. } => refusal.kind(),
             Self::Unreachable { .. } if self.is_tls() => ErrorKind::NotAllowed,
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,

@@ -217,5 +217,5 @@ fn check_reply(kind: Kind, frame: Frame) -> Result<Frame, Failure> {
         return Ok(frame);
     }
     let refusal: RequestError = decode(kind, &frame.body).map_err(|cause| bad(cause.into()))?;
-    Err(Failure { sent: refusal.leaves_the_outcome_open(), cause: AttemptError::Refused(refusal) })
+    Err(Failure { sent: refusal.is_ambiguous(), cause: AttemptError::Refused(refusal) })
 }

@@ -24,14 +24,6 @@ pub fn not_found() -> Error {
     Error::new(ErrorName::ResourceNotFound, "Requested resource not found")
 }
 
-/// The error of a write whose last attempt has got `error`, after an attempt that may have been applied.
-pub fn in_doubt(error: &RequestError) -> RequestError {
-    RequestError::Other {
-        kind: ErrorKind::OutcomeUnknown,
-        message: format!("the write may have been applied: {error}"),
-    }
-}
-
 pub fn undecodable(subject: &str) -> RequestError {
     RequestError::BadReply { cause: format!("{subject} is malformed") }
 }

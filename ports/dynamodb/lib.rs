@@ -17,6 +17,7 @@ mod keys;
 mod moved_entries;
 mod port;
 mod reads;
+mod retries;
 mod rules;
 mod session;
 mod signature;

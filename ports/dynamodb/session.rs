@@ -1,36 +1,19 @@
 //! The requests to the cluster for one call of the API, or for one step of the indexer.
-//!
-//! An SDK spends its retries within 0.2 seconds, so a session holds its requests through a failover.
 
+use std::cell::RefCell;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::Message;
-use cartwheel::message::client::{
-    ClientReply, ErrorKind, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned,
-};
+use cartwheel::message::client::{ClientReply, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned};
+use cartwheel::retries::{Attempt, AttemptKind};
 use cartwheel::version::{Issued, Stamp};
-use cartwheel_actors::runtime::Reservation;
+use cartwheel_actors::runtime::{Reservation, retry, retry_all};
 use cartwheel_actors::{Caller, Gateway};
-use tokio::time::{Instant, sleep};
 
-use crate::errors::in_doubt;
 use crate::moved_entries::MovedEntries;
-
-/// The time after which a request is not sent again.
-const HOLD_TIME: Duration = Duration::from_secs(5);
-
-/// The same after an overload, from which the client has to back off.
-const OVERLOAD_HOLD_TIME: Duration = Duration::from_millis(500);
-
-/// The same for an SDK's retry whose proposer may be backfilling the item's dedup history, or the retry's outcome.
-const BACKFILL_HOLD_TIME: Duration = Duration::from_secs(1);
-
-const BACKOFF_MIN: Duration = Duration::from_millis(2);
-const BACKOFF_MAX: Duration = Duration::from_millis(200);
+use crate::retries;
 
 /// The most key requests in flight, well within the credits of a gateway.
 const REQUESTS_AT_ONCE: usize = 256;
@@ -49,56 +32,9 @@ pub struct Session<'a> {
     has_token: bool,
 }
 
-/// The attempts of one request.
-pub struct Hold(Instant);
-
-impl Hold {
-    fn begin() -> Self {
-        Self(Instant::now())
-    }
-
-    /// Whether to send a read, or a write that is deduplicated, again after this error.
-    fn outlasts(&self, error: &RequestError) -> bool {
-        match error {
-            RequestError::RateLimited { .. } | RequestError::DiskFull { .. } | RequestError::Restoring { .. } => false,
-            RequestError::Overloaded { .. } => self.0.elapsed() < OVERLOAD_HOLD_TIME,
-            RequestError::WrongStamp { .. } | RequestError::LayoutUndecided { .. } => self.0.elapsed() < HOLD_TIME,
-            _ => error.is_worth_a_retry() && self.0.elapsed() < HOLD_TIME,
-        }
-    }
-
-    fn awaits_backfill(&self, request: &KeyRequest, error: &RequestError) -> bool {
-        matches!(request, KeyRequest::Put(Put { operation: Operation::WriteItem { is_retry: true, .. }, .. }))
-            && *error == RequestError::RetryTooLate
-            && self.0.elapsed() < BACKFILL_HOLD_TIME
-    }
-
-    async fn pause(&self) {
-        sleep((self.0.elapsed() / 2).clamp(BACKOFF_MIN, BACKOFF_MAX)).await;
-    }
-
-    /// Repeats a read until it succeeds, or the hold ends.
-    pub async fn run<T>(attempt: impl AsyncFn() -> Result<T, RequestError>) -> Result<T, RequestError> {
-        Self::run_write(attempt, |_| true).await
-    }
-
-    /// Repeats a deduplicated write. After an attempt that may have been applied, an error leaves the outcome unknown,
-    /// unless `settles_all_attempts` is true for that error.
-    pub async fn run_write<T>(
-        mut attempt: impl AsyncFnMut() -> Result<T, RequestError>,
-        settles_all_attempts: impl Fn(&RequestError) -> bool,
-    ) -> Result<T, RequestError> {
-        let hold = Self::begin();
-        let mut is_in_doubt = false;
-        loop {
-            match attempt().await {
-                Err(error) if hold.outlasts(&error) => is_in_doubt |= error.leaves_the_outcome_open(),
-                Err(error) if is_in_doubt && !settles_all_attempts(&error) => return Err(in_doubt(&error)),
-                outcome => return outcome,
-            }
-            hold.pause().await;
-        }
-    }
+/// Retries a read until it succeeds, or its time is up.
+pub async fn read<T>(attempt: impl AsyncFnMut() -> Result<T, RequestError>) -> Result<T, RequestError> {
+    retry(retries::POLICY, retries::of_read, attempt).await
 }
 
 impl<'a> Session<'a> {
@@ -119,25 +55,20 @@ impl<'a> Session<'a> {
 
     /// Sends a read.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
-        Hold::run(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await).await
+        read(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await).await
     }
 
     /// Sends a change of the metadata, which must have a request id.
     pub async fn command<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
-        let settles_all_attempts = |error: &RequestError| {
-            if failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
-                return true;
-            }
-            // Metadata that conflicts with the change has taken the revision of each earlier attempt.
-            matches!(error.kind(), ErrorKind::Conflict | ErrorKind::FixRequest)
-        };
-        Hold::run_write(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await, settles_all_attempts)
-            .await
+        retry(retries::POLICY, retries::of_command, async || {
+            self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await
+        })
+        .await
     }
 
     /// A page of a scan that lacks no key.
     pub async fn scan(&self, scan: &Scan) -> Result<Scanned, RequestError> {
-        Hold::run(async || {
+        read(async || {
             let page = self.gateway.ask(&self.caller, scan, DEFAULT_TIMEOUT).await?;
             if page.incomplete.is_empty() {
                 return Ok(page);
@@ -189,58 +120,38 @@ impl<'a> Session<'a> {
     }
 
     async fn send_at_once(&self, requests: &mut [KeyRequest]) -> Vec<Result<ClientReply, RequestError>> {
-        let hold = Hold::begin();
-        for request in requests.iter_mut() {
-            self.stamp(request);
-        }
-        let mut replies =
-            self.attempt(requests.iter().map(|request| (request.clone(), false)).collect(), self.has_token).await;
-        let mut is_in_doubt = vec![false; requests.len()];
-        loop {
-            let mut open = Vec::new();
-            for (index, reply) in replies.iter().enumerate() {
-                let Err(error) = reply else {
-                    continue;
-                };
-                is_in_doubt[index] |= requests[index].is_write() && error.leaves_the_outcome_open();
-                // A write keeps its stamp, by which its key tells whether it may have forgotten another attempt.
-                if matches!(error, RequestError::WrongStamp { .. }) {
-                    if is_in_doubt[index] {
-                        continue;
-                    }
-                    self.stamp(&mut requests[index]);
+        let requests = RefCell::new(requests);
+        let rule = |index: usize, error: &RequestError| match &requests.borrow()[index] {
+            KeyRequest::Put(Put { operation: Operation::WriteItem { is_retry: true, .. }, .. }) => {
+                retries::of_retried_write(error)
+            }
+            request if request.is_write() => retries::of_write(error),
+            _ => retries::of_read(error),
+        };
+        let send = async |attempts: &[Attempt]| {
+            let mut sent = Vec::with_capacity(attempts.len());
+            for Attempt { index, kind } in attempts {
+                let request = &mut requests.borrow_mut()[*index];
+                if matches!(kind, AttemptKind::First | AttemptKind::RetryWithNewTimestamp) {
+                    self.stamp(request);
                 }
-                if hold.outlasts(error) || hold.awaits_backfill(&requests[index], error) {
-                    open.push(index);
-                }
+                sent.push((request.clone(), *kind == AttemptKind::RetryInDoubt));
             }
-            if open.is_empty() {
-                break;
-            }
-            // A backfill is slow, and each attempt of a retry writes its item.
-            if open.iter().all(|index| matches!(replies[*index], Err(RequestError::RetryTooLate))) {
-                sleep(BACKOFF_MAX).await;
-            } else {
-                hold.pause().await;
-            }
-            let again = open.iter().map(|index| (requests[*index].clone(), is_in_doubt[*index])).collect();
-            for (index, reply) in open.into_iter().zip(self.attempt(again, true).await) {
-                replies[index] = reply;
-            }
-        }
-        for (reply, is_in_doubt) in replies.iter_mut().zip(is_in_doubt) {
-            if is_in_doubt
-                && let Err(error) = reply
-                && !error.settles_all_attempts()
+            // The stamps precede this check, so they are older than that of any retry after the client's timeout.
+            if sent.iter().any(|(request, _)| request.is_write())
+                && let Err(error) = self.check_client()
             {
-                *error = in_doubt(error);
+                return vec![Err(error); sent.len()];
             }
-        }
-        replies
+            let has_token = self.has_token || attempts.iter().any(|attempt| attempt.kind != AttemptKind::First);
+            self.gateway.send_attempts(&self.caller, &self.held, sent.into_iter(), has_token, DEFAULT_TIMEOUT).await
+        };
+        let count = requests.borrow().len();
+        retry_all(retries::POLICY, count, rule, send).await
     }
 
     fn stamp(&self, request: &mut KeyRequest) {
-        // A held write may have been overtaken by its SDK's retry, and a later stamp would hide that from a hot item.
+        // A delayed write may have been overtaken by its SDK's retry, and a later stamp would hide that from a hot item.
         if let KeyRequest::Put(Put { issued: Some(_), operation: Operation::WriteItem { is_retry, .. }, .. }) = request
         {
             *is_retry = true;
@@ -248,20 +159,5 @@ impl<'a> Session<'a> {
         if request.is_write() {
             request.issue(Issued { stamp: Stamp::next(self.gateway.time(), Stamp::ZERO), is_final: false }, None);
         }
-    }
-
-    /// Each request comes with whether it is in doubt.
-    async fn attempt(
-        &self,
-        requests: Vec<(KeyRequest, bool)>,
-        has_token: bool,
-    ) -> Vec<Result<ClientReply, RequestError>> {
-        // The stamps precede this check, so they are older than that of any retry after the client's timeout.
-        if requests.iter().any(|(request, _)| request.is_write())
-            && let Err(error) = self.check_client()
-        {
-            return vec![Err(error); requests.len()];
-        }
-        self.gateway.send_attempts(&self.caller, &self.held, requests.into_iter(), has_token, DEFAULT_TIMEOUT).await
     }
 }

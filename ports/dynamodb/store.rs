@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::errors::{not_found, translated};
 use crate::invocation::Invocation;
 use crate::reads::Reader;
-use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
+use crate::session::{self, DEFAULT_TIMEOUT, Session};
 use crate::tables::{self, table_of};
 use crate::writes::{self, key_of};
 
@@ -54,7 +54,7 @@ impl Store for ClusterStore<'_> {
             gateway.audit_refusal(caller, kind, &error);
             return Err(translated(error));
         }
-        match Hold::run(async || gateway.bucket(name, DEFAULT_TIMEOUT).await).await {
+        match session::read(async || gateway.bucket(name, DEFAULT_TIMEOUT).await).await {
             Ok(bucket) => Ok(table_of(&bucket)),
             Err(RequestError::UnknownBucket { .. }) => Ok(None),
             Err(error) => Err(translated(error)),

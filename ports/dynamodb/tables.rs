@@ -14,7 +14,7 @@ use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
 
 use crate::errors::{not_found, translated, undecodable};
-use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
+use crate::session::{self, DEFAULT_TIMEOUT, Session};
 
 /// The most tries of a change that other changes keep overtaking.
 const TRIES_MAX: usize = 16;
@@ -54,7 +54,7 @@ pub async fn update(
     request: u64,
 ) -> Result<Table, Error> {
     for _ in 0..TRIES_MAX {
-        let ring = Hold::run(async || session.gateway.newest_ring().await).await.map_err(translated)?;
+        let ring = session::read(async || session.gateway.newest_ring().await).await.map_err(translated)?;
         let current = ring.bucket_of(BucketId(table.id)).and_then(|bucket| table_of(bucket)).ok_or_else(not_found)?;
         if has_applied(&ring, request) {
             return Ok(current);

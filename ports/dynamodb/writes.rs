@@ -14,6 +14,7 @@ use cartwheel::register::{EntryChanges, ItemReply};
 use cartwheel::transaction::Plan;
 use cartwheel::version::RequestId;
 use cartwheel_actors::TransactionOutcome;
+use cartwheel_actors::runtime::retry;
 use cartwheel_dynamodb_api::{Table, Transacted};
 use cartwheel_items::{Item, ItemWrite, MAX_ITEM_BYTES, WriteOutcome};
 use futures::future::{join, join_all};
@@ -24,8 +25,9 @@ use crate::errors::undecodable;
 use crate::index_entries::{Entry, IndexEntries, item_of};
 use crate::invocation::Invocation;
 use crate::keys::item_key;
+use crate::retries;
 use crate::rules::ItemOutcome;
-use crate::session::{DEFAULT_TIMEOUT, Hold, Session};
+use crate::session::{DEFAULT_TIMEOUT, Session};
 
 /// How long a reply waits for index entries. The indexer writes those that are left.
 const ENTRIES_TIME: Duration = Duration::from_secs(1);
@@ -159,7 +161,7 @@ async fn check_stored_bytes(session: &Session<'_>, transact: &Transact) -> Resul
     Err(RequestError::BadTransaction { cause })
 }
 
-/// Sends a transaction until it is decided, or the hold ends.
+/// Sends a transaction until it is decided, or its time is up.
 async fn decide(session: &Session<'_>, transact: Transact, digest: Option<u64>) -> TransactionOutcome {
     let mut item_replies = Vec::new();
     let attempt = async || {
@@ -168,9 +170,9 @@ async fn decide(session: &Session<'_>, transact: Transact, digest: Option<u64>) 
         item_replies = outcome.item_replies;
         outcome.committed
     };
-    match Hold::run_write(attempt, RequestError::settles_all_attempts).await {
+    match retry(retries::POLICY, retries::of_write, attempt).await {
         // The replies of the last attempt say nothing about earlier attempts.
-        Err(error) if error.leaves_the_outcome_open() => error.into(),
+        Err(error) if error.is_ambiguous() => error.into(),
         committed => TransactionOutcome { committed, item_replies },
     }
 }

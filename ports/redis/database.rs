@@ -19,28 +19,25 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{Expiry, Get, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message};
+use cartwheel::retries::Attempt;
 use cartwheel::usage::{ExpectedLen, Piece, Pieces};
 use cartwheel::version::{Issued, Stamp};
-use cartwheel_actors::runtime::Reservation;
+use cartwheel_actors::runtime::{Reservation, retry_all};
 use cartwheel_actors::{Caller, Gateway};
 use cartwheel_lua::sha1_hex;
+use cartwheel_redis::NotCommitted;
 use cartwheel_redis::{
     Batch, Call, Environment, Failure, Group, GroupOutcome, GroupReplies, Key, LastWriterRun, LastWriterWrite, Reply,
     Script, Shape, Watched, retries,
 };
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::commit_queue::NotCommitted;
 use crate::shared::Shared;
 use cartwheel_redis::errors;
 
 /// The most keys that one connection has in flight.
 const KEYS_AT_ONCE: usize = 256;
-
-pub const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
-
-pub const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long a node may ask its peers about a database number that it does not know.
 pub const LOOKUP_TIMEOUT_MS: u32 = 1000;
@@ -151,9 +148,14 @@ impl<'a> Database<'a> {
         }
     }
 
+    /// The time until the deadline of the batch.
+    pub fn remaining(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
     /// The milliseconds until the deadline of the batch, at least 1.
     pub fn remaining_ms(&self) -> u32 {
-        (self.deadline.saturating_duration_since(Instant::now()).as_millis() as u32).max(1)
+        (self.remaining().as_millis() as u32).max(1)
     }
 
     /// Runs the calls of a batch in pieces that fit the client's memory. Returns one reply for each call.
@@ -319,8 +321,8 @@ impl<'a> Database<'a> {
     /// The number of groups to run next, and the bytes of their large values. Fails if the batch is out of time, or if
     /// its replies so far, of `reply_bytes`, exceed their limit.
     fn next_piece(&self, waiting: &VecDeque<Group>, reply_bytes: usize) -> Result<Piece, Failure> {
-        if !retries::has_time_to_start(self.remaining_ms()) {
-            return Err(TOO_LATE.into());
+        if self.remaining() < retries::TIME_TO_START {
+            return Err(errors::TOO_LATE.into());
         }
         if reply_bytes > SESSION_ANSWER_BYTES_MAX {
             let limit = SESSION_ANSWER_BYTES_MAX as u64;
@@ -353,26 +355,12 @@ impl<'a> Database<'a> {
 
     /// Runs groups concurrently, and retries transient failures while there is time.
     async fn run_groups(&self, groups: &[Group], watched_version: Option<u64>) -> Vec<GroupOutcome> {
-        let mut outcomes = self.attempt(groups.iter(), watched_version).await;
-        loop {
-            let mut failed = Vec::new();
-            for (index, (group, outcome)) in groups.iter().zip(&outcomes).enumerate() {
-                // A refusal of only some calls must not make the others wait for the retries.
-                if retries::is_transient(group, outcome)
-                    && !retries::must_run_singly(group, outcome, self.is_transaction)
-                {
-                    failed.push(index);
-                }
-            }
-            if failed.is_empty() || !retries::has_time_to_retry(self.remaining_ms()) {
-                return outcomes;
-            }
-            sleep(RETRY_PAUSE).await;
-            let retried = Box::pin(self.attempt(failed.iter().map(|index| &groups[*index]), watched_version)).await;
-            for (index, outcome) in failed.into_iter().zip(retried) {
-                outcomes[index] = outcome;
-            }
-        }
+        let rule =
+            |index: usize, error: &RequestError| retries::rule_of_group(&groups[index], error, self.is_transaction);
+        let send = async |attempts: &[Attempt]| {
+            self.attempt(attempts.iter().map(|attempt| &groups[attempt.index]), watched_version).await
+        };
+        retry_all(retries::policy(self.remaining()), groups.len(), rule, send).await
     }
 
     /// Runs each group once, without retries, and returns the outcomes in the order of the groups.

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
+use cartwheel::message::Access;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
+use cartwheel_actors::runtime::retry;
 use cartwheel_redis::{Call, Failure, Glob, Reply, ScanOptions, is, printable, retries};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::database::{Database, RETRY_PAUSE};
+use crate::database::Database;
 use crate::shared::DatabaseSize;
 use cartwheel_redis::errors;
 
@@ -55,19 +57,13 @@ impl Database<'_> {
 
     /// Up to `count` keys from the hash `from` on, possibly with deleted ones, and the hash at which to continue,
     /// which is zero at the end.
-    /// Retries a rate-limited request while there is time.
     async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
         if !self.exists {
             return Ok((Vec::new(), 0));
         }
-        loop {
-            match self.gateway.list_from(self.caller, &self.bucket, (from, count), self.remaining_ms()).await {
-                Err(RequestError::RateLimited { .. }) if retries::has_time_to_retry(self.remaining_ms()) => {
-                    sleep(RETRY_PAUSE).await
-                }
-                listed => return listed.map_err(errors::of_read),
-            }
-        }
+        let list = async || self.gateway.list_from(self.caller, &self.bucket, (from, count), self.remaining_ms()).await;
+        let rule = |error: &RequestError| retries::rule(Access::Read, error);
+        retry(retries::policy(self.remaining()), rule, list).await.map_err(errors::of_read)
     }
 
     /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`

@@ -18,12 +18,12 @@
 
 mod atomic;
 mod clients;
-mod commit_queue;
 mod connection;
 mod database;
 mod describe;
 mod keyspace;
 mod large_collections;
+mod leader;
 mod lua_runner;
 mod notifications;
 mod output;
@@ -35,7 +35,6 @@ mod script_worker;
 mod server;
 mod session;
 mod shared;
-mod snapshot;
 mod stats;
 mod table;
 mod unsupported;

@@ -7,7 +7,7 @@ use cartwheel::auth::Principal;
 use cartwheel::register::PortRules;
 use cartwheel_actors::runtime::{Clock, Locked, Shards};
 use cartwheel_lua::LuaInterpreter;
-use cartwheel_redis::{CommandRules, Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
+use cartwheel_redis::{Admission, CommandRules, Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -25,13 +25,6 @@ pub fn lua_interpreter(clock: &Arc<dyn Clock>) -> Arc<dyn Interpreter> {
 /// The rules that every node needs, whether or not it serves the Redis port.
 pub fn command_rules(clock: &Arc<dyn Clock>) -> Arc<dyn PortRules> {
     Arc::new(CommandRules { interpreter: lua_interpreter(clock) })
-}
-
-/// Whether a script has had its turn in the script worker. A transaction runs its script again once it has read its keys.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Admission {
-    Waiting,
-    Admitted,
 }
 
 pub struct LuaRunner {

@@ -328,7 +328,7 @@ impl Follower {
                     self.bucket = current;
                     self.watch.cursor.clear();
                 }
-                Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => sleep(RETRY_PAUSE).await,
+                Err(error) if error.is_retryable() && began.elapsed() < OUTAGE_MAX => sleep(RETRY_PAUSE).await,
                 Err(error) => return Err(error),
             }
         }

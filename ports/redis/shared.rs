@@ -13,7 +13,7 @@ use tokio::sync::SetOnce;
 use tokio::time::Instant;
 
 use crate::clients::Client;
-use crate::commit_queue::CommitQueues;
+use crate::leader::Queues;
 use crate::lua_runner::LuaRunner;
 use crate::script_cache::{CachedScript, ScriptCache};
 use crate::stats::Stats;
@@ -26,7 +26,7 @@ pub struct Shared {
     pub clock: Arc<dyn Clock>,
     pub started: Instant,
     pub lua: LuaRunner,
-    pub commit_queues: Arc<Locked<CommitQueues>>,
+    pub commit_queues: Arc<Queues>,
     pub script_cache: Locked<ScriptCache>,
     pub stats: Locked<Stats>,
     pub database_sizes: Locked<DatabaseSizes>,

@@ -149,10 +149,10 @@ impl Forwarding {
     /// Passes an owner's refusal to the client. A refusal that means "nothing was written" is not passed on if an
     /// earlier owner may have stored the write: the client's error must be true of all attempts of the write.
     fn refuse<C>(&mut self, error: RequestError, step: &mut Step<'_, C>) {
-        if self.may_be_kept && !error.leaves_the_outcome_open() {
+        if self.may_be_kept && !error.is_ambiguous() {
             return step.unreachable(self.tally());
         }
-        if !error.leaves_the_outcome_open() && !self.superseded.is_empty() {
+        if !error.is_ambiguous() && !self.superseded.is_empty() {
             // The move has had no effect, so the first attempt is again the only one.
             self.superseded = Places::default();
             if let Some(reply) = self.superseded_reply.take() {

@@ -359,7 +359,7 @@ impl Transaction {
             let kind = ErrorKind::OutcomeUnknown;
             return self.end(Cleanup::Nothing, Err(RequestError::Other { kind, message }));
         }
-        let is_transient = error.leaves_the_outcome_open()
+        let is_transient = error.is_ambiguous()
             || matches!(error, RequestError::WrongStamp { .. } | RequestError::UnknownBucket { .. });
         self.end(Cleanup::Withdraw, Err(if is_transient { RequestError::TransactionAborted { cause } } else { error }))
     }

@@ -14,15 +14,15 @@
 //! The machines here return sets of steps, and take all their replies at once. `register/` applies the steps.
 
 mod coordinator;
+mod key_locks;
 mod plan;
 mod progress;
-mod reservation;
 mod resolution;
 mod snapshot;
 
 pub use coordinator::{Committed, Transaction};
+pub use key_locks::{ContendedKeys, KeyLocks};
 pub use plan::{Plan, PlannedItem};
 pub use progress::Progress;
-pub use reservation::{ContendedKeys, Reservation};
 pub use resolution::{KeyStep, Resolution, UnresolvedTransaction};
 pub use snapshot::{Compared, SnapshotRead};

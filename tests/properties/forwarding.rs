@@ -132,7 +132,7 @@ proptest! {
             ))
         });
         if answering.into_iter().any(Fate::may_have_kept) {
-            prop_assert!(error.leaves_the_outcome_open(), "{error:?}");
+            prop_assert!(error.is_ambiguous(), "{error:?}");
         }
     }
 }

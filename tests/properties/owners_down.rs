@@ -29,7 +29,7 @@ fn a_request_with_too_few_owners_up_is_refused_with_their_count() {
     for key_request in [get, put] {
         let expected = RequestError::OwnersDown { required: 2, up: 1, owners: 3 };
         assert_eq!(refusal(key_request(), &others), Some(expected.clone()));
-        assert!(!expected.leaves_the_outcome_open(), "nothing was sent");
+        assert!(!expected.is_ambiguous(), "nothing was sent");
         assert_eq!(refusal(key_request(), &others[..1]), None);
     }
 }

@@ -204,11 +204,11 @@ impl Transactions {
     /// the result is sent on; dropping it releases the keys at once.
     async fn reserve(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
         let owner = self.new_owner(admitted, update.request)?;
-        let time = transaction::Reservation::time(update.last_try_ms);
+        let time = transaction::KeyLocks::time(update.last_try_ms);
         let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
         let credits = credits.map_err(|_| RequestError::overloaded())?;
         let (steps, deadline, attempt) = (Arc::clone(&self.steps), admitted.deadline, owner.attempt.number);
-        let reservation = transaction::Reservation::new(&admitted.plan, owner);
+        let reservation = transaction::KeyLocks::new(&admitted.plan, owner);
         let (sender, reply) = oneshot::channel();
         actix_rt::spawn(async move {
             hold(Shown { steps: &steps, attempt }, reservation, time, deadline, sender).await;
@@ -337,7 +337,7 @@ async fn run(
 /// Takes the reservations, and releases them once the snapshot was read and the client has had its time.
 async fn hold(
     shown: Shown<'_>,
-    reservation: transaction::Reservation,
+    reservation: transaction::KeyLocks,
     time: Duration,
     deadline: Moment,
     reader: oneshot::Sender<Result<oneshot::Sender<()>, RequestError>>,

@@ -1,4 +1,4 @@
-//! Sends the steps of transactions to their registers, and repeats those that fail.
+//! Sends the steps of transactions to their registers, and retries those that fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,16 +8,15 @@ use cartwheel::counters::TransactionCounters;
 use cartwheel::message::client::{ClientReply, ErrorKind, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::transaction::{AddressedStep, Step, StepReply};
 use cartwheel::message::{Message, decode, encode};
+use cartwheel::retries::{Attempt, Exception, Idempotency, RetryPolicy, RetryRule};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use cartwheel::transaction::{KeyStep, Progress, Resolution};
 use cartwheel::version::RequestId;
 
-use crate::runtime::{Locked, Reservation, SharedStats};
+use crate::runtime::{Locked, Reservation, SharedStats, retry_all};
 use crate::shard::ShardDispatcher;
 
-/// The wait before the first repeat of a step, which then doubles.
-const BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 /// The `Finish` steps of this long are sent together, so that they share one sync, and delay few steps of other clients.
@@ -80,59 +79,35 @@ impl Steps {
             counters.steps_in_flight += count;
         }
         let _in_flight = InFlight(self, count);
-        let mut replies = vec![Err(RequestError::overloaded()); steps.len()];
-        let mut open = Vec::from_iter(0..steps.len());
-        let mut backoff = BACKOFF;
-        loop {
-            open = self.send_once(steps, &open, &mut replies, deadline, held).await;
-            if open.is_empty() || self.shards.clock.now().after(backoff) >= deadline {
-                return replies;
-            }
-            tokio::time::sleep(backoff).await;
-            backoff = BACKOFF_MAX.min(2 * backoff);
-        }
+        let policy = RetryPolicy { time_limit: deadline.since(self.shards.clock.now()), backoff_max: BACKOFF_MAX };
+        let rule = |index: usize, error: &RequestError| retry_rule(&steps[index].1, error);
+        let send = async |attempts: &[Attempt]| {
+            self.send_once(attempts.iter().map(|attempt| &steps[attempt.index]).collect(), deadline, held).await
+        };
+        retry_all(policy, steps.len(), rule, send).await
     }
 
-    /// Sends the steps with these indexes. Returns the indexes of those that a repeat could help.
     async fn send_once(
         &self,
-        steps: &[KeyStep],
-        open: &[usize],
-        replies: &mut [Result<StepReply, RequestError>],
+        steps: Vec<&KeyStep>,
         deadline: Moment,
         mut held: Option<&Arc<Reservation>>,
-    ) -> Vec<usize> {
-        let is_known =
-            |ring: &Ring, (key, _): &KeyStep| ring.bucket_of(key.bucket).is_some() || ring.is_deleted(key.bucket);
-        let knows_all = |ring: &Ring| open.iter().all(|index| is_known(ring, &steps[*index]));
+    ) -> Vec<Result<StepReply, RequestError>> {
+        let knows_all = |ring: &Ring| {
+            steps.iter().all(|(key, _)| ring.bucket_of(key.bucket).is_some() || ring.is_deleted(key.bucket))
+        };
         let ring = match self.shards.unknown.buckets.ring_with(knows_all).await {
             Ok(ring) => ring,
-            Err(error) => {
-                for index in open {
-                    replies[*index] = Err(error.clone());
-                }
-                return open.to_vec();
-            }
+            Err(error) => return vec![Err(error); steps.len()],
         };
-        let mut sent = Vec::new();
         let mut requests = Vec::new();
-        let mut failed = Vec::new();
-        for &index in open {
-            let (key, step) = &steps[index];
+        for (key, step) in &steps {
             let Some(bucket) = ring.bucket_of(key.bucket) else {
-                if ring.is_deleted(key.bucket) {
-                    replies[index] = reply_of_deleted_bucket(step);
-                } else {
-                    // The bucket may be so new that no majority has saved it.
-                    replies[index] = Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket.0) });
-                    failed.push(index);
-                }
                 continue;
             };
             if !matches!(step, Step::Prepare(_)) {
                 held = None;
             }
-            sent.push(index);
             requests.push(KeyRequest::Put(Put {
                 bucket: bucket.name.clone(),
                 key: key.key.clone(),
@@ -143,14 +118,19 @@ impl Steps {
                 expiry: None,
             }));
         }
-        let outcomes = self.shards.ask_all(requests, deadline, held).await;
-        for (index, outcome) in sent.into_iter().zip(outcomes) {
-            replies[index] = outcome.and_then(step_reply);
-            if replies[index].as_ref().is_err_and(|error| is_worth_a_repeat(error, &steps[index].1)) {
-                failed.push(index);
-            }
+        let mut outcomes = self.shards.ask_all(requests, deadline, held).await.into_iter();
+        let mut replies = Vec::with_capacity(steps.len());
+        for (key, step) in steps {
+            replies.push(if ring.bucket_of(key.bucket).is_some() {
+                outcomes.next().unwrap_or_else(|| Err(RequestError::overloaded())).and_then(step_reply)
+            } else if ring.is_deleted(key.bucket) {
+                reply_of_deleted_bucket(step)
+            } else {
+                // The bucket may be so new that no majority has saved it.
+                Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket.0) })
+            });
         }
-        failed
+        replies
     }
 }
 
@@ -170,11 +150,13 @@ fn step_reply(reply: ClientReply) -> Result<StepReply, RequestError> {
     decode(Put::KIND, &done.replies.unwrap_or_default()).map_err(RequestError::bad_reply)
 }
 
-/// Another node may do better if this one reaches no quorum, and the client can still go there before a commit is sent.
-fn is_worth_a_repeat(error: &RequestError, step: &Step) -> bool {
-    match error.kind() {
-        ErrorKind::Retry | ErrorKind::OutcomeUnknown => true,
-        ErrorKind::RetryElsewhere => !step.precedes_the_decision(),
-        _ => matches!(error, RequestError::WrongStamp { .. } | RequestError::UnknownBucket { .. }),
-    }
+fn retry_rule(step: &Step, error: &RequestError) -> RetryRule {
+    let exception = match (error, error.kind()) {
+        (RequestError::TransactionAborted { .. }, _) => Exception::Never,
+        // Another node may do better if this one reaches no quorum, and the client can still go there.
+        (_, ErrorKind::RetryElsewhere) if step.precedes_the_decision() => Exception::Never,
+        (RequestError::UnknownBucket { .. }, _) | (_, ErrorKind::OutcomeUnknown) => Exception::Always,
+        _ => Exception::None,
+    };
+    (Idempotency::Idempotent, exception)
 }

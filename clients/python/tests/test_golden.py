@@ -186,7 +186,7 @@ def test_every_error_is_decoded_and_retried_as_the_protocol_says() -> None:
         refusal = messages.decode_refusal(messages.unpack(body))
         assert refusal.name == label
         assert refusals.failure(refusal).error not in (Error, ProtocolError)
-        assert refusals.is_worth_a_retry(refusal) == (table[label] == "yes"), label
+        assert refusals.is_retryable(refusal) == (table[label] == "yes"), label
         seen.add(label)
     assert seen >= refusals._BY_NAME.keys()
 

@@ -135,7 +135,7 @@ impl<I: Item> Place<I> {
     }
 
     fn refuse(&mut self, refusal: RequestError, route: &Route, clock: &WriteClock) -> State<I::Done> {
-        let in_doubt = I::EFFECT == Effect::Write && refusal.leaves_the_outcome_open();
+        let in_doubt = I::EFFECT == Effect::Write && refusal.is_ambiguous();
         let cause = AttemptError::Refused(refusal.clone());
         self.failed.push(route.last(cause, in_doubt));
         let in_doubt = self.is_in_doubt();
@@ -161,7 +161,7 @@ impl<I: Item> Place<I> {
 }
 
 fn may_change(refusal: &RequestError) -> bool {
-    refusal.is_worth_a_retry() || matches!(refusal, RequestError::AnswerTooLarge { .. })
+    refusal.is_retryable() || matches!(refusal, RequestError::AnswerTooLarge { .. })
 }
 
 fn retry_after_ms(refusal: &RequestError) -> u32 {

@@ -77,7 +77,7 @@ impl Hedger {
         match reply.as_ref().map_err(|failure| &failure.cause) {
             Ok(_) => lock(&self.policy).replied(link.endpoint, class, latency),
             // A node that is cut off from its peers refuses at once, so its requests are never late.
-            Err(AttemptError::Refused(refusal)) if refusal.is_worth_a_retry() && refusal.kind() != ErrorKind::Retry => {
+            Err(AttemptError::Refused(refusal)) if refusal.is_retryable() && refusal.kind() != ErrorKind::Retry => {
                 if let Some(witness) = self.alternative(link.endpoint, Preferred::default()) {
                     self.suspect(link, &witness, class, latency);
                 }

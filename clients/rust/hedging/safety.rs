@@ -60,7 +60,7 @@ pub(crate) fn is_idempotent(operation: &Operation) -> bool {
 pub(crate) fn has_had_no_effect(hedge: &Failure) -> bool {
     match &hedge.cause {
         AttemptError::Refused(RequestError::RetryTooLate | RequestError::IncrementInDoubt) => true,
-        AttemptError::Refused(refusal) if refusal.settles_all_attempts() => false,
+        AttemptError::Refused(refusal) if refusal.is_definite() => false,
         _ => !hedge.sent,
     }
 }

@@ -129,7 +129,7 @@ async fn events(call: Call<'_>) -> Result<Response, Problem> {
     // The first batch does not wait, and a lasting error is the status of the response.
     let first = match reader.next_message(0).await {
         // After any other status, a browser would never connect again.
-        Err(error) if error.is_worth_a_retry() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
+        Err(error) if error.is_retryable() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
         first => first?,
     };
     let rest = stream::unfold(Some(reader), move |reader| async move {

@@ -110,7 +110,7 @@ async fn transact(mut call: Call<'_>) -> Result<Response, Problem> {
     let results = match call.ask(&message).await {
         Ok(transacted) => transacted.items,
         // Some HTTP clients resend any request whose response has `Retry-After`.
-        Err(error) if error.leaves_the_outcome_open() && given.is_none() => {
+        Err(error) if error.is_ambiguous() && given.is_none() => {
             let mut response = Problem::from(error).into_response();
             response.headers_mut().remove(RETRY_AFTER);
             return Ok(response);

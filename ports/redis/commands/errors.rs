@@ -5,6 +5,12 @@ use cartwheel::message::client::{ErrorKind, RequestError};
 
 pub const OVER_SHARE: &str = "OOM this client holds its whole share of the node's memory; read the replies, use fewer keys in one command, or raise memory.budget";
 
+pub const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
+pub const CONTENDED: &str =
+    "TRYAGAIN other clients have kept changing the keys of this transaction until its time was up";
+pub const LEADER_LOST: &str =
+    "INDOUBT the command may or may not have been applied: the connection that ran it was closed";
+
 /// The Redis error for a request that has changed nothing. `TRYAGAIN` marks transient failures.
 pub fn of_read(error: RequestError) -> Failure {
     let code = match (&error, error.kind()) {
@@ -20,7 +26,7 @@ pub fn of_read(error: RequestError) -> Failure {
 
 /// The Redis error for a write: `INDOUBT` if the write may have been applied, and otherwise the same as for a read.
 pub fn of_write(error: RequestError) -> Failure {
-    if error.leaves_the_outcome_open() {
+    if error.is_ambiguous() {
         return format!("INDOUBT the command may or may not have been applied: {error}").into();
     }
     of_read(error)

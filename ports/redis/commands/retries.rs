@@ -2,31 +2,39 @@
 
 use crate::group::{Group, GroupOutcome};
 use crate::table::Flag;
+use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
+use cartwheel::retries::{Exception, Idempotency, RetryPolicy, RetryRule};
+use std::time::Duration;
 
-/// Whether there is time for a first attempt. A write with little time would end in doubt.
-pub fn has_time_to_start(remaining_ms: u32) -> bool {
-    remaining_ms >= 250
+/// The time that a first attempt needs. A write with less time would end in doubt.
+pub const TIME_TO_START: Duration = Duration::from_millis(250);
+
+/// The time that a retry needs.
+pub const TIME_TO_RETRY: Duration = Duration::from_secs(1);
+
+/// The policy of a batch with so much time left.
+pub fn policy(remaining: Duration) -> RetryPolicy {
+    RetryPolicy { time_limit: remaining.saturating_sub(TIME_TO_RETRY), backoff_max: Duration::from_millis(20) }
 }
 
-/// Whether there is time for a further attempt.
-pub fn has_time_to_retry(remaining_ms: u32) -> bool {
-    remaining_ms >= 1000
-}
-
-/// Whether a group's request has had no effect, and may succeed a moment later, as during a start or a failover.
-pub fn is_transient(group: &Group, outcome: &GroupOutcome) -> bool {
-    outcome.as_ref().is_err_and(|error| may_pass(error, group.writes()))
-}
-
-/// The same for the error of any request, which may be one that `writes`.
-pub fn may_pass(error: &RequestError, writes: bool) -> bool {
+pub fn rule(access: Access, error: &RequestError) -> RetryRule {
+    let idempotency = if access == Access::Write { Idempotency::AtMostOnce } else { Idempotency::Idempotent };
     match error {
-        RequestError::WrongStamp { .. } => true,
-        RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => false,
-        _ if writes && error.leaves_the_outcome_open() => false,
-        _ => error.is_worth_a_retry(),
+        // These errors outlast a batch, and the client may reach a better node.
+        RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => {
+            (idempotency, Exception::Never)
+        }
+        _ => (idempotency, Exception::None),
     }
+}
+
+pub fn rule_of_group(group: &Group, error: &RequestError, is_transaction: bool) -> RetryRule {
+    // A refusal of only some calls must not make the others wait for the retries.
+    if must_run_singly(group, &Err(error.clone()), is_transaction) {
+        return (Idempotency::AtMostOnce, Exception::Never);
+    }
+    rule(if group.writes() { Access::Write } else { Access::Read }, error)
 }
 
 /// Whether a group is one script that must run at the node of its connection: the proposer has declined it, or it may
@@ -39,7 +47,7 @@ pub fn needs_transaction(group: &Group, outcome: &GroupOutcome) -> bool {
     is_declined && group.calls.len() == 1 && group.calls().all(|call| call.has(Flag::Lua))
 }
 
-/// Whether to repeat the calls of a group one at a time, after a refusal that may be due to only some of the calls.
+/// Whether to retry the calls of a group one at a time, after a refusal that may be due to only some of the calls.
 ///
 /// A command of a pipeline must not fail because of its neighbours, which depend on how TCP splits the pipeline.
 pub fn must_run_singly(group: &Group, outcome: &GroupOutcome, is_transaction: bool) -> bool {
@@ -62,6 +70,12 @@ mod tests {
     use super::*;
 
     const TIMED_OUT: GroupOutcome = Err(RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: 10 });
+
+    fn is_transient(group: &Group, outcome: &GroupOutcome) -> bool {
+        let mut retries = cartwheel::retries::Retries::<()>::new(policy(Duration::from_secs(4)), 1);
+        let failed = vec![Err(outcome.as_ref().unwrap_err().clone())];
+        retries.advance(failed, Duration::ZERO, |_, error| rule_of_group(group, error, false)).is_some()
+    }
 
     #[test]
     fn a_write_is_retried_only_if_it_has_had_no_effect() {

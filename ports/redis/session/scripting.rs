@@ -8,12 +8,12 @@ use cartwheel::bucket::SCRIPTS_BUCKET;
 use cartwheel::message::client::{BucketChange, BucketEdit, Put};
 use cartwheel::message::{Access, Message};
 use cartwheel_lua::sha1_hex;
+use cartwheel_redis::Admission;
 use cartwheel_redis::{
     Batch, Call, Environment, Failure, Keys, Reply, Script, ScriptBudget, ScriptLimits, Shape, is, printable,
 };
 
 use super::{NO_LOGIN, Session};
-use crate::lua_runner::Admission;
 use crate::script_cache::{CachedScript, Reach};
 use crate::script_store::{self, Kind};
 use crate::table::ScriptForm;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use cartwheel::bucket::RedisAtomicity;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
 use cartwheel::message::Access;
+use cartwheel_redis::NotCommitted;
 use cartwheel_redis::{Batch, Call, Code, Failure, Placement, Reply, Shape, Watched};
 
 use super::Session;
-use crate::commit_queue::NotCommitted;
 
 /// The commands since `MULTI`.
 #[derive(Default)]

@@ -87,7 +87,7 @@ fn a_forwarded_write_refused_after_failover_has_an_unknown_outcome() {
     coordinator.on_forwarded(second, id, refusal, NOW, &mut effects);
     match effects.pop() {
         Some(Effect::Reply((), Err(error))) => {
-            assert!(error.leaves_the_outcome_open(), "{error}");
+            assert!(error.is_ambiguous(), "{error}");
         }
         other => panic!("no answer: {other:?}"),
     }

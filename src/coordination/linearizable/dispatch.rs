@@ -337,7 +337,7 @@ impl<C> Proposer<'_, C> {
     /// been applied, a plain refusal would be misleading, so the client gets `QuorumUnreachable`: the outcome is
     /// unknown.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
-        let refuses_only_last_attempt = !error.leaves_the_outcome_open() && !error.settles_all_attempts();
+        let refuses_only_last_attempt = !error.is_ambiguous() && !error.is_definite();
         // A client that has hedged takes `RetryTooLate` to mean that the hedge has had no effect.
         if request.is_in_doubt && (refuses_only_last_attempt || error == RequestError::RetryTooLate) {
             let required = self.voters(&request.target).required;

@@ -52,7 +52,7 @@ fn the_documented_retry_and_outcome_flags_of_errors_match_the_code() {
             RequestError::Other { .. } => "any".to_owned(),
             _ => format!("{:?}", error.kind()),
         };
-        let expected = [&kind, yes_or_no(error.is_worth_a_retry())];
+        let expected = [&kind, yes_or_no(error.is_retryable())];
         assert_eq!(row[2..4], expected, "{}: kind, retry", example.label);
         assert!(!row[4].is_empty(), "{}: what to do", example.label);
     }

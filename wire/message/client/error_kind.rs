@@ -94,7 +94,7 @@ impl RequestError {
     }
 
     /// Whether a retry of the same request may succeed. Retrying a write is safe, since the write keeps its request id.
-    pub fn is_worth_a_retry(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         match self.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere => true,
             // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
@@ -122,7 +122,7 @@ impl RequestError {
     }
 
     /// Whether a linearizable bucket has decided against the write, so that no attempt of it was or will be applied.
-    pub fn settles_all_attempts(&self) -> bool {
+    pub fn is_definite(&self) -> bool {
         matches!(
             self,
             Self::ConditionFailed { version: Some(_), .. }
@@ -133,8 +133,26 @@ impl RequestError {
     }
 
     /// Whether a write that ends with this error may still be stored on some owners, and be seen by a later read.
-    pub fn leaves_the_outcome_open(&self) -> bool {
+    pub fn is_ambiguous(&self) -> bool {
         self.kind() == ErrorKind::OutcomeUnknown
+    }
+
+    /// The name of [`Self::is_retryable`] before 1.2.
+    #[deprecated(since = "1.2.0", note = "use `is_retryable`")]
+    pub fn is_worth_a_retry(&self) -> bool {
+        self.is_retryable()
+    }
+
+    /// The name of [`Self::is_definite`] before 1.2.
+    #[deprecated(since = "1.2.0", note = "use `is_definite`")]
+    pub fn settles_all_attempts(&self) -> bool {
+        self.is_definite()
+    }
+
+    /// The name of [`Self::is_ambiguous`] before 1.2.
+    #[deprecated(since = "1.2.0", note = "use `is_ambiguous`")]
+    pub fn leaves_the_outcome_open(&self) -> bool {
+        self.is_ambiguous()
     }
 }
 

@@ -102,9 +102,9 @@ impl World {
             }
             Some(Ok(ClientReply::Put(done))) => Told::Written(done.version.unwrap_or(0), done.total),
             Some(Ok(ClientReply::Deleted(done))) => Told::Written(done.version.unwrap_or(0), None),
-            Some(Err(error)) if error.settles_all_attempts() => Told::of_error(Some(&error), false),
+            Some(Err(error)) if error.is_definite() => Told::of_error(Some(&error), false),
             failure => {
-                let is_refused = matches!(failure, Some(Err(error)) if !error.leaves_the_outcome_open());
+                let is_refused = matches!(failure, Some(Err(error)) if !error.is_ambiguous());
                 pending.is_in_doubt |= pending.request.is_write() && !is_refused;
                 if pending.attempt < LAST_ATTEMPT {
                     return self.attempt(Pending { attempt: pending.attempt + 1, ..pending });

@@ -46,7 +46,7 @@ class Attempts:
 
         Without a refusal there is no pause, since the next attempt goes to another node.
         """
-        if self.retries == 0 or (refusal is not None and not refusals.is_worth_a_retry(refusal)):
+        if self.retries == 0 or (refusal is not None and not refusals.is_retryable(refusal)):
             return None
         # A rate limit slows a caller down until its deadline: a large batch needs many rounds.
         if refusal is None or refusal.name != "RateLimited":
@@ -63,7 +63,7 @@ def error_of(attempts: Sequence[Attempt]) -> Error:
     """The error of a request: that of its last attempt, unless any attempt is in doubt."""
     deciding = _deciding(attempts)
     refusal = deciding[-1].refusal
-    is_settled = refusal is not None and refusals.settles_all_attempts(refusal)
+    is_settled = refusal is not None and refusals.is_definite(refusal)
     # A refused login says more than another endpoint that is down.
     refused = [attempt for attempt in deciding if issubclass(attempt.error, NotAllowed)]
     last = refused[-1] if refused and not is_settled else deciding[-1]

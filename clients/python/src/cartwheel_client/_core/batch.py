@@ -104,7 +104,7 @@ class _Part(Generic[T]):
                 self._settled[index] = reply
             elif self._refused(index, reply, may_shrink=may_shrink):
                 self._open.append(index)
-                temporary += [reply] if refusals.is_worth_a_retry(reply) else []
+                temporary += [reply] if refusals.is_retryable(reply) else []
         if temporary:
             return self._attempts.retry(max(temporary, key=refusals.retry_after))
         return 0.0 if self._open and self._attempts.allows(0.0) else None
@@ -118,7 +118,7 @@ class _Part(Generic[T]):
         )
         did_not_fit = _did_not_fit(refusal) and may_shrink
         is_restamped = self._items[index].restamp(refusal, failed)
-        if did_not_fit or is_restamped or refusals.is_worth_a_retry(refusal):
+        if did_not_fit or is_restamped or refusals.is_retryable(refusal):
             return True
         self._settled[index] = error_of(failed)
         return False

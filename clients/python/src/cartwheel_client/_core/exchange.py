@@ -157,7 +157,7 @@ class Exchange:
         own = [one for one in attempts.unconnected.values() if one.error is not WrongCluster]
         refused = [failure.refusal for failure in own if failure.refusal]
         if refused:
-            return attempts.retry(max(refused, key=refusals.is_worth_a_retry))
+            return attempts.retry(max(refused, key=refusals.is_retryable))
         attempts.unconnected.clear()
         may_return = self.names.look() or self.health.may_be_restarting(time.monotonic())
         return _RECONNECT_PAUSE if may_return and attempts.allows(_RECONNECT_PAUSE) else None

@@ -55,4 +55,4 @@ def has_had_no_effect(hedge: Frame | Lost) -> bool:
         return False
     if refusal.name in ("RetryTooLate", "IncrementInDoubt"):
         return True
-    return not refusals.leaves_outcome_open(refusal) and not refusals.settles_all_attempts(refusal)
+    return not refusals.leaves_outcome_open(refusal) and not refusals.is_definite(refusal)

@@ -77,7 +77,7 @@ class Hedger:
 
     def refused(self, call: Call, refusal: Refusal | None) -> Steps[None]:
         """A node that is cut off from its peers refuses at once, so its requests are never late."""
-        if refusal is None or refusal.kind == "Retry" or not refusals.is_worth_a_retry(refusal):
+        if refusal is None or refusal.kind == "Retry" or not refusals.is_retryable(refusal):
             return
         if self._applies_to(call) and (witness := self._alternative(call.endpoint)):
             now, class_ = time.monotonic(), hedge_safety.CLASSES[call.kind]

@@ -96,14 +96,14 @@ def leaves_outcome_open(refusal: Refusal) -> bool:
     return refusal.kind == "OutcomeUnknown" or refusal.kind not in _BY_KIND
 
 
-def settles_all_attempts(refusal: Refusal) -> bool:
+def is_definite(refusal: Refusal) -> bool:
     """Whether a linearizable bucket has decided that no attempt of the write is ever applied."""
     if refusal.name == "ConditionFailed":
         return refusal.details[1] is not None
     return refusal.name in ("BoundExceeded", "NotAnInteger", "TransactionFailed")
 
 
-def is_worth_a_retry(refusal: Refusal) -> bool:
+def is_retryable(refusal: Refusal) -> bool:
     if refusal.kind == "OutcomeUnknown":
         return refusal.name not in _NEVER_RETRIED
     return refusal.kind in ("Retry", "RetryElsewhere")

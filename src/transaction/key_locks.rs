@@ -19,13 +19,13 @@ const CONTENDED_MAX: usize = 1024;
 
 /// The keys that one update reserves between its snapshot read and its transaction.
 #[derive(Debug)]
-pub struct Reservation {
+pub struct KeyLocks {
     owner: IntentOwner,
     /// In the order in which transactions wait for keys, which prevents deadlocks.
     keys: Vec<KeyAddress>,
 }
 
-impl Reservation {
+impl KeyLocks {
     /// The time that a client has to send its transaction, if its last try has taken so long. Beyond the cap, a
     /// resolver would take the reservation for abandoned.
     pub fn time(last_try_ms: u32) -> Duration {
