@@ -19,6 +19,8 @@ mod plan;
 mod progress;
 mod resolution;
 mod snapshot;
+#[cfg(test)]
+pub(crate) mod tests;
 
 pub use coordinator::{Committed, Transaction};
 pub use key_locks::{ContendedKeys, KeyLocks};
