@@ -9,6 +9,8 @@ mod item;
 mod page;
 mod prefix_scan;
 mod round;
+#[cfg(test)]
+mod tests;
 
 pub use page::QueryPage;
 pub use prefix_scan::PrefixScan;
