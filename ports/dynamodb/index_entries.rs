@@ -1,4 +1,4 @@
-//! The entries of a table's global indexes (docs/using/DYNAMODB.md, "How an index stays right").
+//! The entries of a table's global indexes (docs/internals/INDEXES.md).
 //!
 //! An entry is a register whose value is a version of its item. Two rules keep a removal from taking a needed entry:
 //!

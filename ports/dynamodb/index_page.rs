@@ -1,4 +1,4 @@
-//! The items of one page of a global index (docs/using/DYNAMODB.md, "How an index stays right").
+//! The items of one page of a global index (docs/internals/INDEXES.md).
 //!
 //! An entry only names an item. The item's place in the page is the index key that the item has when it is read, which
 //! may be before or after the entry, so no item is passed on until the page is complete.

@@ -1,4 +1,4 @@
-"""The guide's recipe for ccache, with the real ccache."""
+"""The recipe for ccache in OPERATIONS.md, with the real ccache."""
 
 import os
 import shlex
@@ -8,13 +8,13 @@ import subprocess
 import pytest
 from cartwheel_client.testing import LocalCluster
 
-from documents import BLOCK, sections
+from documents import BLOCK, OPERATIONS, sections
 from machines import PROGRAM
 
 
 @pytest.mark.skipif(not (shutil.which("ccache") and shutil.which("cc")), reason="ccache or cc is not installed")
 def test_a_second_machine_gets_the_object_file_that_the_first_has_compiled(tmp_path, monkeypatch):
-    recipe = dict(BLOCK.findall(sections("docs/using/GUIDE.md")["ccache-over-http"]))
+    recipe = dict(BLOCK.findall(sections(OPERATIONS)["ccache-over-http"]))
     (tmp_path / "answer.c").write_text("int answer(void) { return 42; }\n")
 
     def compile_on(machine, url):

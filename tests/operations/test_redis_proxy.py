@@ -1,4 +1,4 @@
-"""The HAProxy section of docs/using/REDIS.md, in front of three nodes."""
+"""The HAProxy section for Redis in OPERATIONS.md, in front of three nodes."""
 
 import contextlib
 import os
@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from documents import BLOCK, sections
+from documents import BLOCK, OPERATIONS, sections
 from machines import CLIENT, HTTP, PATIENCE, PROXY, eventually
 from proxies import ARGUMENTS, program
 
@@ -17,7 +17,7 @@ REDIS = CLIENT + 3
 
 
 def start_proxy(site, stack):
-    ((_, config),) = BLOCK.findall(sections("docs/using/REDIS.md")["failover"])
+    ((_, config),) = BLOCK.findall(sections(OPERATIONS)["a-load-balancer-for-redis"])
     config = site.localized(config).replace(":6379", f"{site.host(9)}:{PROXY}").replace(":7403", f":{REDIS}")
     config = config.replace("port 7402", f"port {HTTP}").replace("/etc/haproxy/cartwheel", "ca")
     (site.home / "cartwheel.conf").write_text(config)
