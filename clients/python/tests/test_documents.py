@@ -1,44 +1,64 @@
-"""Runs the snippets of the documents, in their order.
+"""Runs the snippets of the documents, as a reader does who follows all pages on one cluster.
 
+The pages run in one order on one cluster, and in the reverse order on another, so that each page
+runs after each other page.
 A comment `# prints: TEXT` is the next line that its snippet must print.
 A Python snippet that begins with `# test_NAME.py` is run by pytest.
 """
 
 import contextlib
 import io
+import multiprocessing
 import os
 import re
 import subprocess
 import sys
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Any
 
-import pytest
 from support import PACKAGE, PASSWORD, PATIENCE, ROOT
 
 from cartwheel_client.testing import LocalCluster
 
+# The snippets of PROTOCOL.md are bytes, which a golden test checks.
+GUIDES = sorted(page for page in (ROOT / "docs/using").glob("*.md") if page.name != "PROTOCOL.md")
+CLIENT_README = "clients/python/README.md"
+PAGES = ["README.md", CLIENT_README, *(f"docs/using/{page.name}" for page in GUIDES)]
 
-def section(text: str, title: str) -> str:
-    found = re.search(rf"^## {title}\n.*?(?=^## |\Z)", text, re.MULTILINE | re.DOTALL)
-    assert found, f"no section {title}"
-    return found[0]
+# Stands in for `redis-cli -p PORT WORD...`, which few machines have.
+REDIS_CLI = """
+import socket, sys
+words = [word.encode() for word in sys.argv[3:]]
+with socket.create_connection(("127.0.0.1", int(sys.argv[2]))) as link:
+    bulks = (b"$%d\\r\\n%s\\r\\n" % (len(word), word) for word in words)
+    link.sendall(b"*%d\\r\\n" % len(words) + b"".join(bulks))
+    reply = link.makefile().readline().strip()
+print(reply[1:]) if reply[0] in "+:" else sys.exit(reply)
+"""
+
+
+def read(page: str) -> str:
+    return (ROOT / page).read_text()
 
 
 class Reader:
-    """Someone who tries a document on a new cluster."""
+    """Someone who follows one page, in the working directory."""
 
-    def __init__(self, cluster: LocalCluster, directory: Path) -> None:
-        self._directory, self._installed = directory, directory / "installed"
+    def __init__(self, cluster: LocalCluster, installed: Path, installs: bool) -> None:
+        self._installed, self._installs = installed, installs
         self._names: dict[str, Any] = {"__name__": "__main__"}
-        self.addresses = {f"127.0.0.1:74{n}0": at for n, at in enumerate(cluster.endpoints)}
-        self.addresses["http://127.0.0.1:7402"] = cluster.http_urls[0]
+        self.addresses = {"http://127.0.0.1:7402": cluster.http_urls[0]}
+        for n, endpoint in enumerate(cluster.endpoints):
+            self.addresses[f"127.0.0.1:74{n}0"] = endpoint
+            self.addresses[f"-p 74{n}3 "] = f"-p {int(endpoint.rpartition(':')[2]) + 3} "
         programs = [Path(sys.executable).parent, Path(cluster.program).parent, os.environ["PATH"]]
         self._environment = os.environ | {
             "PATH": os.pathsep.join(map(str, programs)),
             "CARTWHEEL": cluster.program,
             "CARTWHEEL_ENDPOINTS": ",".join(cluster.endpoints),
             "PYTHONPATH": str(self._installed),
+            "REDIS_CLI": REDIS_CLI,
             "no_proxy": "*",
             # `pip install` builds the wheel and installs it here, without a network.
             "PIP_TARGET": str(self._installed),
@@ -51,27 +71,32 @@ class Reader:
         snippets = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         assert snippets
         for language, code in snippets:
-            if language in ("ini", "rust"):
+            # The AWS command line is no requirement of the tests.
+            if language in ("", "rust", "toml") or re.search("^(aws|export AWS)", code, re.M):
+                continue
+            # These snippets are slow, and don't touch the reader's cluster, so one run is enough.
+            if code.startswith(("pip install", "# test_")) and not self._installs:
                 continue
             for written, real in self.addresses.items():
                 code = code.replace(written, real)
             printed = {"python": self._python, "sh": self._shell}[language](code)
             if expected := re.findall(r"# prints: (.*)", code):
-                assert printed.splitlines() == expected, code
+                assert printed.splitlines() == expected, f"{code}\n{printed}"
 
     def _python(self, code: str) -> str:
         if name := re.match(r"# (test_\w+\.py)\n", code):
             assert (self._installed / "cartwheel_client" / "py.typed").exists()
-            (self._directory / name[1]).write_text(code)
+            (Path(name[1])).write_text(code)
             return self._shell(f"python -m pytest --basetemp=inner {name[1]}")
         with contextlib.redirect_stdout(io.StringIO()) as printed:
             exec(code, self._names)
         return printed.getvalue()
 
     def _shell(self, code: str) -> str:
+        script = code.replace("./clients/python", str(PACKAGE))
+        script = script.replace("redis-cli ", 'python -S -c "$REDIS_CLI" ')
         done = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", code.replace("./clients/python", str(PACKAGE))],
-            cwd=self._directory,
+            ["bash", "-euo", "pipefail", "-c", script],
             env=self._environment,
             capture_output=True,
             text=True,
@@ -81,59 +106,47 @@ class Reader:
         return done.stdout
 
 
-@pytest.fixture
-def reader(
-    cartwheel_cluster: LocalCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Reader:
-    monkeypatch.setenv("CARTWHEEL_URL", f"cartwheel://{','.join(cartwheel_cluster.endpoints)}")
-    return Reader(cartwheel_cluster, tmp_path)
+def follow_all(pages: list[str], directory: Path, secure: dict[str, str], installs: bool) -> None:
+    """Needs a process of its own, since snippets use the working directory and the environment."""
+    with LocalCluster(directory / "cluster") as cluster:
+        os.chdir(directory)
+        os.environ["CARTWHEEL_URL"] = f"cartwheel://{','.join(cluster.endpoints)}"
+        os.environ["SHOP_PASSWORD"] = PASSWORD
+        for page in pages:
+            reader = Reader(cluster, directory / "installed", installs and page == CLIENT_README)
+            reader.addresses |= secure
+            try:
+                reader.follow(read(page))
+            except Exception as error:
+                raise AssertionError(f"{page}, after {pages[: pages.index(page)]}") from error
 
 
-def test_the_guide(reader: Reader) -> None:
-    reader.follow((ROOT / "docs/using/GUIDE.md").read_text())
+def test_each_page_works_after_each_other_page(secure_node: LocalCluster, tmp_path: Path) -> None:
+    secure = {
+        "db-1:7400": secure_node.endpoints[0],
+        "/etc/shop/cartwheel": str(secure_node.directory / "ca-only"),
+    }
+    with ProcessPoolExecutor(2, multiprocessing.get_context("spawn")) as readers:
+        forwards = readers.submit(follow_all, PAGES, tmp_path / "forwards", secure, True)
+        backwards = readers.submit(follow_all, PAGES[::-1], tmp_path / "backwards", secure, False)
+        forwards.result()
+        backwards.result()
 
 
-def test_the_data_types(reader: Reader) -> None:
-    reader.follow((ROOT / "docs/using/DATA_TYPES.md").read_text())
-
-
-def test_the_linearizable_buckets(reader: Reader) -> None:
-    reader.follow((ROOT / "docs/using/LINEARIZABLE.md").read_text())
-
-
-def test_the_change_feed(reader: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    text = (ROOT / "docs/using/WATCH.md").read_text()
-    assert len(section(text, "Keep a copy").split("```")[1].splitlines()) < 30
-    reader.follow(text)
-
-
-def test_the_http_api(reader: Reader) -> None:
-    reader.follow((ROOT / "docs/using/HTTP.md").read_text())
-
-
-def test_the_readme_of_the_project(reader: Reader) -> None:
-    text = (ROOT / "README.md").read_text()
-    reader.follow(section(text, "First requests"))
-    reader.follow(section(text, "Siblings, a lock and a watch"))
-
-
-def test_each_dynamodb_table_of_the_documents_has_a_name_of_its_own() -> None:
-    """The other tests share a cluster, and so find a clash of two buckets, but create no table."""
-    guides = ("DATA_TYPES", "DYNAMODB", "GUIDE", "HTTP", "LINEARIZABLE", "WATCH")
-    pages = [ROOT / "README.md", PACKAGE / "README.md"]
-    pages += [ROOT / "docs/using" / f"{guide}.md" for guide in guides]
-    text = "".join(page.read_text() for page in pages)
+def test_the_snippets_that_are_not_run_here_have_names_of_their_own() -> None:
+    pages = [*PAGES, "clients/rust/README.md", "docs/internals/EXTENDING.md"]
+    text = "".join(map(read, pages))
     tables = re.findall(r"create-table --table-name ([\w.-]+)", text)
+    of_extensions = re.findall(r"-- bucket create ([\w.-]+)", text)
     buckets = re.findall(r'(?:create_bucket\("|bucket create )([\w.-]+)', text)
     assert tables
-    assert [table for table in tables if [*tables, *buckets].count(table) > 1] == []
+    assert of_extensions
+    assert [name for name in tables + of_extensions if (tables + buckets).count(name) > 1] == []
+
+    [key_in_rust] = re.findall(r'\.update\("(.*?)"', read("clients/rust/README.md"))
+    assert [page for page in PAGES if key_in_rust in read(page)] == []
 
 
-def test_the_readme_of_the_client(
-    reader: Reader, secure_node: LocalCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    reader.addresses["db-1:7400"] = secure_node.endpoints[0]
-    reader.addresses["/etc/shop/cartwheel"] = str(secure_node.directory / "ca-only")
-    monkeypatch.setenv("SHOP_PASSWORD", PASSWORD)
-    reader.follow((PACKAGE / "README.md").read_text())
+def test_the_copy_by_a_change_feed_has_under_30_lines() -> None:
+    program = read("docs/using/WATCH.md").split("\n## Keep a copy\n")[1].split("```")[1]
+    assert len(program.splitlines()) < 30
