@@ -72,6 +72,6 @@ pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};
 pub use frames::{grow_input, shrink_input};
 pub use server::{
-    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, TransactionOutcome, Vitals,
+    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, NodeStats, Slot, TransactionOutcome,
     refuse_protocol,
 };

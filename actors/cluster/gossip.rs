@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
-use cartwheel::cluster::Progress;
+use cartwheel::cluster::LayoutProgress;
 use cartwheel::config::Config;
 use cartwheel::entropy::Entropy;
 use cartwheel::failure::{Distances, Ranking};
@@ -295,7 +295,7 @@ impl Handler<ExchangeAll> for GossipActor {
 /// Publishes this node's progress in the current layout change by gossip.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct Report(pub Progress);
+pub struct Report(pub LayoutProgress);
 
 impl Handler<Report> for GossipActor {
     type Result = ();
@@ -344,7 +344,7 @@ fn profile(config: &Config, versions: VersionRange) -> Profile {
         own_bridge: !config.node.bridge.is_empty(),
         zone: config.node.zone.clone(),
         capacity: config.node.capacity,
-        progress: Progress::default(),
+        progress: LayoutProgress::default(),
         low_disk: None,
         versions,
         distances: Distances::default(),

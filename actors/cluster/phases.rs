@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
-use cartwheel::cluster::{ChangeVote, Progress, Reports};
+use cartwheel::cluster::{ChangeVote, LayoutProgress, Reports};
 use cartwheel::layout::{LayoutState, Phase, View};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::RequestError;
@@ -147,7 +147,7 @@ impl Phases {
     }
 }
 
-fn progress_of(gossip: &Gossip, node: NodeId) -> Option<Progress> {
+fn progress_of(gossip: &Gossip, node: NodeId) -> Option<LayoutProgress> {
     let published = gossip.list().get(node)?.published.as_ref()?;
     Some(published.profile.progress)
 }

@@ -31,7 +31,7 @@ use crate::frames::RelayStore;
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
 use crate::server::transaction::{ResolverActor, Steps};
-use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
+use crate::server::{Authenticator, Gateway, NodeStatsSources, Services, UserSource};
 use crate::shard::{
     BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets,
 };
@@ -185,7 +185,7 @@ impl NodeParts {
     /// A gateway with its own credits for requests in flight.
     pub fn gateway(&self, credits: usize) -> Gateway {
         let runtime = &self.options.runtime;
-        let sources = VitalSources {
+        let sources = NodeStatsSources {
             store: Arc::downgrade(&runtime.store),
             started: runtime.clock.now(),
             proven: self.background.published.proven.clone(),

@@ -39,7 +39,7 @@ use crate::server::Caller;
 #[derive(Clone)]
 pub struct Gateway {
     pub(super) services: Arc<Services>,
-    sources: VitalSources,
+    sources: NodeStatsSources,
     /// A key request keeps its credit until it ends, even if its client has left.
     credits: Arc<Semaphore>,
     ids: Arc<RequestIds>,
@@ -55,7 +55,7 @@ struct RequestIds {
 impl Gateway {
     pub(crate) fn new(
         services: Arc<Services>,
-        sources: VitalSources,
+        sources: NodeStatsSources,
         entropy: Arc<dyn EntropySource>,
         credits: usize,
     ) -> Self {
@@ -376,8 +376,8 @@ impl Gateway {
     }
 
     /// Reads the published stats of the node, without a message to any actor.
-    pub fn vitals(&self) -> Vitals {
-        Vitals::of(&self.services, &self.sources)
+    pub fn node_stats(&self) -> NodeStats {
+        NodeStats::of(&self.services, &self.sources)
     }
 
     /// False once the node drains.
@@ -427,7 +427,7 @@ impl Gateway {
 
 /// The stats of a node that no message of the protocol carries, for metrics.
 #[derive(Clone, Debug)]
-pub struct Vitals {
+pub struct NodeStats {
     pub view: View,
     pub is_restoring: bool,
     /// In milliseconds since 1970; zero before the first complete backup.
@@ -449,14 +449,14 @@ pub struct Vitals {
 }
 
 #[derive(Clone)]
-pub struct VitalSources {
+pub struct NodeStatsSources {
     pub store: Weak<dyn ReplicaStore>,
     pub started: Moment,
     pub proven: Snapshot<Option<Moment>>,
 }
 
-impl Vitals {
-    pub(super) fn of(services: &Services, sources: &VitalSources) -> Self {
+impl NodeStats {
+    pub(super) fn of(services: &Services, sources: &NodeStatsSources) -> Self {
         let shards = &services.shards;
         let (refused_commands, non_atomic_commands, large_collections) = {
             let notices = services.redis.lock();

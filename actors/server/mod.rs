@@ -23,7 +23,7 @@ pub use accept::{Acceptor, Slot};
 pub use auth::{AuthStats, Authenticator, Caller, UserSource};
 pub use drain::{Drain, Stage};
 pub use gateway::Gateway;
-pub use gateway::{VitalSources, Vitals};
+pub use gateway::{NodeStats, NodeStatsSources};
 pub use handshake::accept_frames;
 pub use key_call::{KeyCall, KeyError};
 pub use list::Listings;

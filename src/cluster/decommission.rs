@@ -77,7 +77,7 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::cluster::Progress;
+    use crate::cluster::LayoutProgress;
     use crate::layout::{Layout, LayoutState, Phase};
     use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::node::IncarnationId;
@@ -94,7 +94,7 @@ mod tests {
         for node in 1..=3 {
             list.merge(membership::Member::new(NodeId(node), MemberState::Active));
         }
-        let progress = Progress { drained_epoch, ..Progress::default() };
+        let progress = LayoutProgress { drained_epoch, ..LayoutProgress::default() };
         let (life, change) = (Life::first(IncarnationId(1)), drained_epoch as u32);
         list.merge(membership::Member {
             published: Some(PublishedProfile {

@@ -27,7 +27,7 @@ pub use force_remove::SurvivorsError;
 pub use metadata::{CommandId, NewBucket, newer_metadata_may_allow};
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
-pub use progress::Progress;
+pub use progress::LayoutProgress;
 pub use readiness::{ReadinessError, check_readiness, check_staying_owners, dropped_replicas};
 pub use reidentify::{ReidentifyError, reidentify};
 pub use removal::RemovalError;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Progress;
+use super::LayoutProgress;
 use crate::failpoints::{self, PlantedBug};
 use crate::layout::{Epoch, Lineage, Phase, Revision, View};
 use crate::membership::{Gossip, PHI_DOWN};
@@ -18,7 +18,7 @@ use crate::time::Moment;
 #[derive(Clone, Debug, Default)]
 pub struct Reports {
     /// The progress that each node has published.
-    pub progress: BTreeMap<NodeId, Progress>,
+    pub progress: BTreeMap<NodeId, LayoutProgress>,
     /// The nodes that the failure detector considers down.
     pub away: BTreeSet<NodeId>,
     /// The force-removed nodes, which no phase waits for.
@@ -47,7 +47,7 @@ impl Reports {
     /// Keeps only the progress of nodes in this lineage: epochs of two lineages may have the same number.
     #[must_use]
     pub fn within(mut self, lineage: &Lineage) -> Self {
-        let is_within = |progress: &mut Progress| progress.lineage == lineage.id();
+        let is_within = |progress: &mut LayoutProgress| progress.lineage == lineage.id();
         self.progress.retain(|_, progress| is_within(progress));
         self
     }
@@ -126,9 +126,9 @@ impl Ring {
     }
 
     /// The progress to publish for a node that still lacks `missing_slices` of the slices that it gains.
-    pub fn progress(&self, missing_slices: usize, confirmed: u64, drained_epoch: u64) -> Progress {
+    pub fn progress(&self, missing_slices: usize, confirmed: u64, drained_epoch: u64) -> LayoutProgress {
         let view = self.layout.view();
-        Progress {
+        LayoutProgress {
             view,
             copied: view.epoch - u64::from(missing_slices > 0),
             confirmed,
@@ -288,7 +288,7 @@ mod tests {
     fn reports(phase: Phase, nodes: &[u64], copied: u64) -> Reports {
         let view = View { epoch: 2, phase };
         let nodes = nodes.iter().map(|node| NodeId(*node));
-        let progress = Progress { view, copied, confirmed: 0, drained_epoch: 0, lineage: 0, metadata: 0 };
+        let progress = LayoutProgress { view, copied, confirmed: 0, drained_epoch: 0, lineage: 0, metadata: 0 };
         Reports { progress: nodes.map(|node| (node, progress)).collect(), ..Reports::default() }
     }
 

@@ -6,7 +6,7 @@ use crate::layout::{Revision, View};
 
 /// A node's progress through the layout changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Progress {
+pub struct LayoutProgress {
     /// The view that the node has saved.
     pub view: View,
     /// The newest epoch whose transfers to the node are complete.
@@ -21,7 +21,7 @@ pub struct Progress {
     pub metadata: u32,
 }
 
-impl Progress {
+impl LayoutProgress {
     /// The revision of the layout that the node has saved.
     pub fn revision(&self) -> Revision {
         Revision { epoch: self.view.epoch, metadata: self.metadata }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::plan::candidate;
-use super::{Progress, Reports, TooFewMembers};
+use super::{LayoutProgress, Reports, TooFewMembers};
 use crate::failpoints::{self, PlantedBug};
 use crate::membership::MemberList;
 use crate::node::NodeId;
@@ -25,8 +25,8 @@ pub(super) enum DataLoss<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
     /// Without the node, a bucket's n would exceed the number of members, so no next layout could be planned.
-    #[error("without {node}, {shortage}")]
-    Needed { node: NodeId, shortage: TooFewMembers },
+    #[error("without {node}, {out_of_space}")]
+    Needed { node: NodeId, out_of_space: TooFewMembers },
     /// The node is the last owner of some keys: any other owners are force-removed already.
     #[error(
         "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
@@ -65,7 +65,7 @@ impl Ring {
         loss: DataLoss<'_>,
     ) -> Result<(), RemovalError> {
         let active = Vec::from_iter(list.active().filter(|member| member.node != node).map(candidate));
-        self.check_survivors(&active).map_err(|shortage| RemovalError::Needed { node, shortage })?;
+        self.check_survivors(&active).map_err(|out_of_space| RemovalError::Needed { node, out_of_space })?;
         let DataLoss::Refused { rebuilding } = loss else {
             return Ok(());
         };
@@ -125,7 +125,7 @@ impl Ring {
         (local, removed): (NodeId, NodeId),
         is_connected: impl Fn(NodeId) -> bool,
     ) -> NodeId {
-        let follows = |progress: &Progress| progress.revision() >= self.layout.state().epoch.revision();
+        let follows = |progress: &LayoutProgress| progress.revision() >= self.layout.state().epoch.revision();
         let is_ready = |node| is_connected(node) && reports.progress.get(&node).is_some_and(follows);
         let mut up = self.up_beside(reports, removed);
         up.find(|node| *node == local || is_ready(*node)).unwrap_or(local)
@@ -180,7 +180,7 @@ mod tests {
         let (node, members, n) = (FIRST, 2, 3);
         let needed = RemovalError::Needed {
             node,
-            shortage: TooFewMembers {
+            out_of_space: TooFewMembers {
                 zone: String::new(),
                 members,
                 bucket: "default".to_owned(),
@@ -215,7 +215,7 @@ mod tests {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=4).map(member).collect(), 4);
         let mut reports = Reports::default();
-        let progress = Progress { view: layout.view(), ..Progress::default() };
+        let progress = LayoutProgress { view: layout.view(), ..LayoutProgress::default() };
         let all = (1..=4).map(|node| (NodeId(node), progress));
         reports.progress.extend(all);
         change(&mut reports);
@@ -231,7 +231,7 @@ mod tests {
         assert_eq!(checker(|_| {}, |node| node != first), 2);
         assert_eq!(checker(|reports| reports.away.extend([first]), all), 2);
         assert_eq!(checker(|reports| reports.lost.extend([first]), all), 2);
-        let old = [(first, Progress::default())];
+        let old = [(first, LayoutProgress::default())];
         assert_eq!(checker(|reports| reports.progress.extend(old), all), 2);
     }
 

@@ -28,6 +28,7 @@ mod linearizable;
 mod machine;
 mod operation;
 mod options;
+mod out_of_space;
 mod peers;
 mod plan;
 mod reachable;
@@ -39,7 +40,6 @@ mod read_reply;
 mod repair_start;
 mod replica_set;
 mod request;
-mod shortage;
 mod slab;
 mod step;
 

@@ -161,10 +161,11 @@ impl<C> Coordinator<C> {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
             if let Work::Write(write) | Work::ReadFirst(write) = &mut work {
                 if write.value.is_some()
-                    && let Some(shortage) = self.shortage(&target, quorum.write_quorum(), quorum.writes_to_fallbacks())
+                    && let Some(out_of_space) =
+                        self.out_of_space(&target, quorum.write_quorum(), quorum.writes_to_fallbacks())
                 {
                     let terms = write.terms.get_or_insert_with(|| Box::new(Terms { now: time, ..Terms::default() }));
-                    terms.shortage = Some(shortage);
+                    terms.out_of_space = Some(out_of_space);
                 }
                 if target.bucket.conflict == ConflictRule::Lww {
                     self.check_clock(now, wall)?;

@@ -11,7 +11,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::failure::PeerState;
 use crate::merkle::LeafSum;
 use crate::message::client::{ClientReply, ExplainStep, RequestError};
-use crate::quorum::{Places, Progress, Tracker};
+use crate::quorum::{Places, QuorumState, Tracker};
 use crate::replica::{Action, ClientWrite, RecordReply, ReplicaError, ReplicaReply, Summary};
 use crate::time::Moment;
 use crate::version::History;
@@ -152,7 +152,7 @@ impl Read {
         match (&self.repair, self.tracker.progress()) {
             (Some(repair), _) => step.time_out(repair.tally()),
             // The read has r replies, and waits for one that covers the client's context.
-            (None, Progress::Met) => self.not_caught_up(step),
+            (None, QuorumState::Met) => self.not_caught_up(step),
             (None, _) => step.time_out(self.tracker.tally()),
         }
     }
@@ -307,12 +307,12 @@ impl Read {
             return;
         }
         match self.tracker.progress() {
-            Progress::Pending => {}
+            QuorumState::Pending => {}
             // An update needs no read quorum: its result may be stale, and an increment may begin a window of its own.
-            Progress::Unreachable | Progress::Met if step.common.precedes_an_update => self.reply(step),
-            Progress::Unreachable if self.ask_silent(step) => self.settle(step),
-            Progress::Unreachable => step.unreachable(self.tracker.tally()),
-            Progress::Met => self.conclude(step),
+            QuorumState::Unreachable | QuorumState::Met if step.common.precedes_an_update => self.reply(step),
+            QuorumState::Unreachable if self.ask_silent(step) => self.settle(step),
+            QuorumState::Unreachable => step.unreachable(self.tracker.tally()),
+            QuorumState::Met => self.conclude(step),
         }
     }
 
@@ -410,12 +410,12 @@ impl Read {
             return;
         };
         match repair.progress() {
-            Progress::Pending => return,
-            Progress::Met => self.reply(step),
-            Progress::Unreachable if repair.send_to_silent(&mut self.merge, step) => {
+            QuorumState::Pending => return,
+            QuorumState::Met => self.reply(step),
+            QuorumState::Unreachable if repair.send_to_silent(&mut self.merge, step) => {
                 return self.settle_repair(step);
             }
-            Progress::Unreachable => step.unreachable(repair.tally()),
+            QuorumState::Unreachable => step.unreachable(repair.tally()),
         }
         self.repair_late(step);
     }

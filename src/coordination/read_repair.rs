@@ -6,7 +6,7 @@
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
 use crate::message::client::ExplainStep;
-use crate::quorum::{Places, Progress, Tally, Tracker};
+use crate::quorum::{Places, QuorumState, Tally, Tracker};
 
 #[derive(Debug)]
 pub(super) struct ReadRepair {
@@ -88,7 +88,7 @@ impl ReadRepair {
         }
     }
 
-    pub(super) fn progress(&self) -> Progress {
+    pub(super) fn progress(&self) -> QuorumState {
         self.tracker.progress()
     }
 

@@ -6,7 +6,7 @@ use super::hinting::needs_a_hint;
 use super::step::Step;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, Deleted, ExplainStep, PutDone, RequestError};
-use crate::quorum::{Progress, Tracker};
+use crate::quorum::{QuorumState, Tracker};
 use crate::replica::{Action, ClientWrite, Prepared, ReplicaError, ReplicaReply, WriteResult};
 use crate::time::WallTime;
 use crate::version::{Context, Stamp};
@@ -176,10 +176,10 @@ impl Write {
             return;
         }
         match self.tracker.progress() {
-            Progress::Pending => {}
-            Progress::Met => self.reply(step),
-            Progress::Unreachable if self.send_to_silent(step) => self.settle(step),
-            Progress::Unreachable => step.unreachable(self.tracker.tally()),
+            QuorumState::Pending => {}
+            QuorumState::Met => self.reply(step),
+            QuorumState::Unreachable if self.send_to_silent(step) => self.settle(step),
+            QuorumState::Unreachable => step.unreachable(self.tracker.tally()),
         }
     }
 

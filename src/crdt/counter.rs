@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::shares::{Progress, Shares};
+use super::shares::{ShareProgress, Shares};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::COUNTER_VERSIONS_MAX;
 use crate::message::client::RequestError;
@@ -69,7 +69,7 @@ pub fn observed(record: &Record) -> Bytes {
     let mut observed = Shares::of(record.versions()).all_deleted();
     // A concurrent fold may replace the names that this reader has seen.
     if let Some(base) = base_of(record.live().filter(|version| is_fold(version))) {
-        observed.delete(base, Progress { last: FUTURE_BASE, total: 0 });
+        observed.delete(base, ShareProgress { last: FUTURE_BASE, total: 0 });
     }
     observed.to_bytes()
 }
@@ -95,7 +95,7 @@ pub fn increment(record: &mut Record, increment: Increment, owner: &mut impl Own
     let (own, dot) = (own(record), owner.mint());
     let continued = Shares::of(own.iter().filter(|own| !own.has_expired(now))).runs.pop_first();
     let (first, total) = continued.map_or((dot, 0), |(first, progress)| (first, progress.total));
-    let progress = Progress { last: dot.counter, total: total.wrapping_add(delta.into()) };
+    let progress = ShareProgress { last: dot.counter, total: total.wrapping_add(delta.into()) };
     let run = Shares { runs: [(first, progress)].into(), ..Shares::default() };
     replace(record, own.map(|own| own.dot), dot, live(&run), expires_ms);
     Ok(dot)
@@ -172,7 +172,7 @@ fn fold(record: &mut Record, expires_ms: u64, owner: &mut impl Owner) {
     let mut next = Shares::of(runs);
     let total = earlier.clone().join(Shares::of(resets(record))).total();
     if let Some((base, total)) = base_of(folds.into_iter()).zip(total) {
-        next.runs.insert(base, Progress { last: 1, total });
+        next.runs.insert(base, ShareProgress { last: 1, total });
     }
     // The base has the beginning of a run that has gone on.
     next.deleted = earlier.all_deleted().deleted;

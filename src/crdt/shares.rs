@@ -12,7 +12,7 @@ use crate::version::{Dot, Origin, Value, Version};
 
 /// A run up to the increment with the counter `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Progress {
+pub(super) struct ShareProgress {
     pub(super) last: u64,
     pub(super) total: i128,
 }
@@ -21,10 +21,10 @@ pub(super) struct Progress {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Shares {
     /// A run is a sequence of increments by one origin. The dot of its first increment names the run.
-    pub(super) runs: BTreeMap<Dot, Progress>,
+    pub(super) runs: BTreeMap<Dot, ShareProgress>,
     /// For each origin, the first counter of the newest run that was deleted, and how far. Whoever has seen a run has
     /// seen all of the origin's earlier runs.
-    pub(super) deleted: BTreeMap<Origin, (u64, Progress)>,
+    pub(super) deleted: BTreeMap<Origin, (u64, ShareProgress)>,
 }
 
 impl Shares {
@@ -48,7 +48,7 @@ impl Shares {
         self
     }
 
-    pub(super) fn delete(&mut self, run: Dot, progress: Progress) {
+    pub(super) fn delete(&mut self, run: Dot, progress: ShareProgress) {
         let known = self.deleted.entry(run.origin).or_insert((run.counter, progress));
         *known = (run.counter, progress).max(*known);
     }
@@ -61,7 +61,7 @@ impl Shares {
     }
 
     /// The sum of the increments of a run that are not deleted; `None` if there are none.
-    pub(super) fn rest(&self, run: Dot, progress: Progress) -> Option<i128> {
+    pub(super) fn rest(&self, run: Dot, progress: ShareProgress) -> Option<i128> {
         match self.deleted.get(&run.origin) {
             Some((first, deleted)) if (*first, deleted.last) >= (run.counter, progress.last) => None,
             Some((first, deleted)) if *first == run.counter => Some(progress.total.wrapping_sub(deleted.total)),
@@ -81,7 +81,7 @@ impl Shares {
                 return (index >= runs).then_some(shares);
             }
             let run = Dot { origin: Origin(bytes.try_get_u64().ok()?), counter: bytes.try_get_u64().ok()? };
-            let progress = Progress { last: bytes.try_get_u64().ok()?, total: bytes.try_get_i128().ok()? };
+            let progress = ShareProgress { last: bytes.try_get_u64().ok()?, total: bytes.try_get_i128().ok()? };
             if index < runs {
                 shares.runs.insert(run, progress);
             } else {
@@ -95,7 +95,7 @@ impl Shares {
         let runs = self.runs.iter().map(|(run, progress)| (run.origin, run.counter, progress));
         let deleted = self.deleted.iter().map(|(origin, (first, progress))| (*origin, *first, progress));
         let mut bytes = (self.runs.len() as u32).to_be_bytes().to_vec();
-        for (Origin(origin), first, Progress { last, total }) in runs.chain(deleted) {
+        for (Origin(origin), first, ShareProgress { last, total }) in runs.chain(deleted) {
             [origin, first, *last].into_iter().for_each(|number| bytes.put_u64(number));
             bytes.put_i128(*total);
         }

@@ -59,7 +59,7 @@ pub struct Cursor {
     pub(super) unread: Option<Bytes>,
     /// Whether the initial scan pauses to catch up with the logs, which would otherwise be trimmed during a long scan.
     pub(super) reads_logs_first: bool,
-    pub(super) logs: BTreeMap<LogId, Progress>,
+    pub(super) logs: BTreeMap<LogId, LogProgress>,
     /// Where each member's newest log ended when the watch last reported events. `proof.rs` detects a rollback by
     /// checking that the logs still reach these positions.
     pub(super) witnesses: BTreeMap<NodeId, Witness>,
@@ -105,7 +105,7 @@ pub(super) struct Witness {
 
 /// How far a watch has read one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct LogProgress {
     pub(super) read: u64,
     /// The number of positions before `read` whose entries a crash may have lost.
     pub(super) doubtful: u64,
@@ -113,7 +113,7 @@ pub(super) struct Progress {
     pub(super) seen: u32,
 }
 
-impl Progress {
+impl LogProgress {
     /// The position up to which the watch has read the log without gaps. The `doubtful` positions after it don't count,
     /// since a crash may have lost their entries.
     fn covered(&self) -> u64 {
@@ -278,7 +278,7 @@ impl Cursor {
         let progress = self.logs.entry(log.id).or_default();
         let covered = progress.covered().max(position.min(log.complete));
         let read = progress.read.max(position);
-        *progress = Progress { read, doubtful: read - covered, seen: now };
+        *progress = LogProgress { read, doubtful: read - covered, seen: now };
     }
 
     /// Whether the watch has already reported an entry's change, from the log of another owner.
@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn a_cursor_of_thirty_busy_nodes_has_under_1500_bytes() {
         let time = 1_800_000_000;
-        let logs = (0..30).map(|node| (LogId(u64::MAX - node), Progress { read: 1 << 40, doubtful: 0, seen: time }));
+        let logs = (0..30).map(|node| (LogId(u64::MAX - node), LogProgress { read: 1 << 40, doubtful: 0, seen: time }));
         let cursor = Cursor {
             feed: FeedId { bucket: BucketId(u32::MAX), nonce: u64::MAX, lineage: u64::MAX, was_restored: true },
             cluster: u64::MAX,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::block::Entry;
 use super::cursor::Cursor;
-use super::excerpt::Excerpt;
+use super::log_page::LogPage;
 use crate::failure::Ranking;
 use crate::node::NodeId;
 
@@ -22,7 +22,7 @@ pub(super) struct Merge<'a> {
 /// One member's excerpt, and how far the merge has read it.
 pub(super) struct LogReader<'a> {
     pub(super) member: NodeId,
-    pub(super) excerpt: &'a Excerpt,
+    pub(super) log_page: &'a LogPage,
     /// The index of the first unread entry.
     pub(super) next: usize,
     /// Whether other logs wait for this member's original entries.
@@ -31,15 +31,15 @@ pub(super) struct LogReader<'a> {
 
 impl<'a> LogReader<'a> {
     pub(super) fn unread(&self) -> &'a [Entry] {
-        &self.excerpt.entries[self.next..]
+        &self.log_page.entries[self.next..]
     }
 }
 
 impl<'a> Merge<'a> {
-    pub(super) fn new(excerpts: &'a BTreeMap<NodeId, Excerpt>, ranking: &Ranking) -> Self {
+    pub(super) fn new(excerpts: &'a BTreeMap<NodeId, LogPage>, ranking: &Ranking) -> Self {
         let mut logs = Vec::new();
-        for (&member, excerpt) in excerpts {
-            logs.push(LogReader { member, excerpt, next: 0, is_awaited: ranking.is_healthy(member) });
+        for (&member, log_page) in excerpts {
+            logs.push(LogReader { member, log_page, next: 0, is_awaited: ranking.is_healthy(member) });
         }
         Self { logs, last_turn: 0 }
     }
@@ -86,7 +86,7 @@ impl<'a> Merge<'a> {
             return None;
         }
         let dot = entry.arrival.dot()?;
-        self.logs.iter().position(|other| other.is_awaited && other.excerpt.will_report(dot))
+        self.logs.iter().position(|other| other.is_awaited && other.log_page.will_report(dot))
     }
 
     /// Detects a deadlock: follows the wait-for graph from the log with the index `log`, and returns the index of a log

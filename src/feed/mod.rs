@@ -21,9 +21,9 @@
 
 pub mod block;
 mod cursor;
-mod excerpt;
 mod inheritance;
 mod log;
+mod log_page;
 mod merge;
 mod page;
 mod proof;
@@ -35,9 +35,9 @@ mod tail_cache;
 mod writer;
 
 pub use cursor::{Cursor, Skip};
-pub use excerpt::Excerpt;
 pub use inheritance::InheritedEnds;
 pub use log::{ChangeLog, SharedLog};
+pub use log_page::LogPage;
 pub use page::{Changed, Excerpts, Page};
 pub use retention::{Trim, tombstone_wait};
 pub use scope::Scope;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::block::{Arrival, Entry};
 use super::cursor::Cursor;
-use super::excerpt::Excerpt;
+use super::log_page::LogPage;
 use super::merge::{LogReader, Merge};
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
@@ -26,7 +26,7 @@ use crate::version::{Context, LogId};
 #[derive(Debug)]
 pub struct Excerpts<'a> {
     pub scope: &'a Scope,
-    pub by_member: BTreeMap<NodeId, Excerpt>,
+    pub by_member: BTreeMap<NodeId, LogPage>,
     /// No log waits for the original entries of a member that is not healthy.
     pub ranking: Arc<Ranking>,
     /// The verified time in seconds since 1970.
@@ -129,7 +129,7 @@ impl Excerpts<'_> {
             let required = owners / 2 + 1;
             let mut up = 0;
             for reader in placement.readers().iter() {
-                if let Some(Excerpt { reply, .. }) = self.by_member.get(reader)
+                if let Some(LogPage { reply, .. }) = self.by_member.get(reader)
                     && view.counts_for_reads(reply.view)
                     && !reply.lacking.contains(&slice.partition.0)
                 {
@@ -147,7 +147,7 @@ impl Excerpts<'_> {
     /// replied, agrees on the layout, and is rebuilding no partition.
     fn are_complete(&self) -> bool {
         let layout = self.scope.ring.layout();
-        let is_settled = |Excerpt { reply, .. }: &Excerpt| reply.view == layout.view() && reply.lacking.is_empty();
+        let is_settled = |LogPage { reply, .. }: &LogPage| reply.view == layout.view() && reply.lacking.is_empty();
         layout.view().phase == Phase::Stable
             && layout.members().iter().all(|member| self.by_member.get(&member.node).is_some_and(is_settled))
     }
@@ -155,9 +155,9 @@ impl Excerpts<'_> {
     /// Moves a new cursor to the ends of the logs, so that the watch reports all later writes. With `reads_all`, the
     /// watch first reports the existing keys in an initial scan.
     pub fn begin(&self, cursor: &mut Cursor, reads_all: bool) {
-        for excerpt in self.by_member.values() {
+        for log_page in self.by_member.values() {
             // The replies for a new watch have no entries, so this moves the cursor to the end of each log.
-            excerpt.advance(cursor, 0, self.now);
+            log_page.advance(cursor, 0, self.now);
         }
         // The scan begins at the empty key, which sorts first.
         cursor.unread = if reads_all { Some(Bytes::new()) } else { None };
@@ -190,13 +190,13 @@ impl Excerpts<'_> {
         let mut page = Page::after(cursor);
         // The page ends at the lowest key at which any member has stopped reading. If no member has stopped early, the
         // page ends after the requested partitions.
-        let partial = self.by_member.values().filter(|excerpt| !excerpt.reply.is_whole);
-        let first_stop = partial.map(|excerpt| excerpt.reply.rest.clone()).min();
+        let partial = self.by_member.values().filter(|log_page| !log_page.reply.is_whole);
+        let first_stop = partial.map(|log_page| log_page.reply.rest.clone()).min();
         let after_partitions = self.scope.records_from(from, limit).rest;
         let mut next_page_from = first_stop.or(after_partitions);
         let mut entries = Vec::new();
-        for (member, excerpt) in &self.by_member {
-            entries.extend(excerpt.entries.iter().map(|entry| (self.scope.stored(&entry.key), *member, entry)));
+        for (member, log_page) in &self.by_member {
+            entries.extend(log_page.entries.iter().map(|entry| (self.scope.stored(&entry.key), *member, entry)));
         }
         entries.sort_by(|(one_key, ..), (other_key, ..)| one_key.cmp(other_key));
         for (stored_key, member, entry) in entries {
@@ -226,18 +226,18 @@ impl Excerpts<'_> {
 
     /// Whether the store that wrote a log is among the replying members.
     pub(super) fn has_reply_from_store_of(&self, log: LogId) -> bool {
-        self.by_member.values().any(|excerpt| excerpt.reply.current.store() == log.store())
+        self.by_member.values().any(|log_page| log_page.reply.current.store() == log.store())
     }
 
     /// A page of up to `limit` keys from the members' change logs. It skips the entries whose changes were reported
     /// from another log. With `may_wait`, a replica's entry whose original has not arrived is left for a later page.
     fn page_of_entries(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         let mut page = Page::after(cursor);
-        for excerpt in self.by_member.values() {
+        for log_page in self.by_member.values() {
             // Skip to the excerpt's first entry: the positions before that entry have no watched key.
-            excerpt.advance(&mut page.cursor, 0, self.now);
+            log_page.advance(&mut page.cursor, 0, self.now);
         }
-        let no_reply_is_truncated = self.by_member.values().all(|excerpt| excerpt.reply.is_whole);
+        let no_reply_is_truncated = self.by_member.values().all(|log_page| log_page.reply.is_whole);
         // If a replica's entry is reported before its original arrives, the change is reported twice. Allow that only
         // if the caller can't wait and no reply is truncated: the rest of a truncated reply may hold the original.
         let allows_duplicates = no_reply_is_truncated && !may_wait;
@@ -251,7 +251,7 @@ impl Excerpts<'_> {
                 break;
             }
             log.next += 1;
-            log.excerpt.advance(&mut page.cursor, log.next, self.now);
+            log.log_page.advance(&mut page.cursor, log.next, self.now);
         }
         page.awaited = merge.awaited_members(&page.cursor);
         let has_read_logs = no_reply_is_truncated && !is_full;
@@ -269,7 +269,7 @@ impl Excerpts<'_> {
     /// Advances the cursor's time to the time up to which all `logs` were read. The horizon follows only if the watch
     /// has caught up, and every member has replied with all its data.
     fn advance_time(&self, cursor: &mut Cursor, logs: &[LogReader<'_>]) {
-        let earliest = logs.iter().map(|log| log.excerpt.time_read_up_to(log.next)).min();
+        let earliest = logs.iter().map(|log| log.log_page.time_read_up_to(log.next)).min();
         let reached = earliest.unwrap_or(0).min(self.now);
         cursor.time = cursor.time.max(reached);
         if !cursor.is_caught_up || !self.are_complete() {
@@ -287,8 +287,8 @@ impl Excerpts<'_> {
     /// Drops old logs from a cursor. For each replying member, the cursor keeps the log in which the next read resumes.
     fn prune(&self, cursor: &mut Cursor) {
         let mut newest = BTreeMap::new();
-        for (member, excerpt) in &self.by_member {
-            if let Some(log) = excerpt.reply.logs.iter().rfind(|log| cursor.read(log.id).is_some()) {
+        for (member, log_page) in &self.by_member {
+            if let Some(log) = log_page.reply.logs.iter().rfind(|log| cursor.read(log.id).is_some()) {
                 newest.insert(*member, log.id);
             }
         }

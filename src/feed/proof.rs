@@ -20,19 +20,19 @@ impl Excerpts<'_> {
     /// events needs no second round of requests for [`Self::prove`].
     pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
         // Only its witness tells `Cursor::skip` which logs are a member's.
-        for (node, excerpt) in &self.by_member {
-            if !excerpt.reply.logs.is_empty() && !cursor.witnesses.contains_key(node) {
+        for (node, log_page) in &self.by_member {
+            if !log_page.reply.logs.is_empty() && !cursor.witnesses.contains_key(node) {
                 return false;
             }
         }
         cursor.witnesses.iter().all(|(node, witness)| {
-            let Some(excerpt) = self.by_member.get(node) else {
+            let Some(log_page) = self.by_member.get(node) else {
                 return false;
             };
             // A rollback requires a restart, which begins a new log. So a member that still writes to the witness's log
             // was not rolled back, even if a cached reply shows an earlier end of that log.
-            excerpt.reply.current == witness.log
-                || excerpt.reply.logs.iter().any(|log| log.id == witness.log && log.last >= witness.last)
+            log_page.reply.current == witness.log
+                || log_page.reply.logs.iter().any(|log| log.id == witness.log && log.last >= witness.last)
         })
     }
 
@@ -91,8 +91,8 @@ impl Excerpts<'_> {
         // A member that has not replied keeps its old witness, since the member may belong to the majority that holds a
         // reported state.
         cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.by_member.contains_key(node));
-        for (node, excerpt) in &self.by_member {
-            let Some(newest) = excerpt.reply.logs.last() else {
+        for (node, log_page) in &self.by_member {
+            let Some(newest) = log_page.reply.logs.last() else {
                 continue;
             };
             let mut witness = Witness { log: newest.id, last: newest.last };
@@ -108,7 +108,7 @@ impl Excerpts<'_> {
         if failpoints::is_planted(PlantedBug::TrustUnknownLogs) && !self.has_reply_from_store_of(witness.log) {
             return true;
         }
-        let mut known = self.by_member.values().flat_map(|excerpt| &excerpt.reply.known);
+        let mut known = self.by_member.values().flat_map(|log_page| &log_page.reply.known);
         known.any(|end| end.id == witness.log && end.last >= witness.last)
     }
 
@@ -135,7 +135,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::feed::{Excerpt, Scope};
+    use crate::feed::{LogPage, Scope};
     use crate::message::feed::{Changes, KnownEnd};
     use crate::version::LogId;
 
@@ -166,7 +166,7 @@ mod tests {
             known: ends,
         };
         let by_member =
-            up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
+            up.iter().map(|node| (NodeId(*node), LogPage { reply: reply.clone(), entries: Vec::new() })).collect();
         question(Excerpts { scope: &scope, by_member, ranking: Default::default(), now: 20, grace: 0 }, cursor)
     }
 

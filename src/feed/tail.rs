@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::block::{self, Entry};
 use super::cursor::Cursor;
-use super::excerpt::Excerpt;
+use super::log_page::LogPage;
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::feed::{Changes, LogEnd, Wanted};
@@ -113,7 +113,7 @@ impl Tail {
 
     /// The cached entries of the watched keys after `cursor`; `None` on a cache miss, after which the watch must ask
     /// the member. `searched` has the sequence numbers of the replies that are known to have none of the watched keys.
-    pub fn excerpt(&self, scope: &Scope, cursor: &Cursor, searched: &Range<u64>) -> Option<Excerpt> {
+    pub fn log_page(&self, scope: &Scope, cursor: &Cursor, searched: &Range<u64>) -> Option<LogPage> {
         let cursor_position = match self.log() {
             Some(log) => cursor.read(log.id)?,
             None => 0,
@@ -140,7 +140,7 @@ impl Tail {
             }
         }
         entries.sort_unstable_by_key(|entry| entry.at);
-        Some(Excerpt { reply: self.reply.clone(), entries })
+        Some(LogPage { reply: self.reply.clone(), entries })
     }
 }
 

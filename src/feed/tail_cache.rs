@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::cursor::Cursor;
-use super::excerpt::Excerpt;
+use super::log_page::LogPage;
 use super::scope::Scope;
 use super::tail::Tail;
 use crate::limits::TAIL_BYTES_MAX;
@@ -108,12 +108,12 @@ impl<S: Default> TailCache<S> {
 
     /// Looks up each member's cached log entries after `cursor`. Members that are down are left out. `None` in the
     /// result is a cache miss, for which the caller must ask the member. Pass no cursor to bypass the cache.
-    pub fn excerpts(&self, waiter: &Waiter<S>, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<Excerpt>)> {
+    pub fn excerpts(&self, waiter: &Waiter<S>, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<LogPage>)> {
         let mut excerpts = Vec::new();
         for member in waiter.scope.ring.layout().members() {
             let cached = match (self.member(waiter.scope.feed, member.node), cursor) {
                 (Some(Member::Down), _) => continue,
-                (Some(Member::Up(tail)), Some(cursor)) => tail.excerpt(&waiter.scope, cursor, &waiter.searched),
+                (Some(Member::Up(tail)), Some(cursor)) => tail.log_page(&waiter.scope, cursor, &waiter.searched),
                 _ => None,
             };
             excerpts.push((member.node, cached));

@@ -9,7 +9,7 @@ use crate::layout::Zoning;
 use crate::message::Access;
 use crate::message::client::{QuorumOptions, RingDescription};
 use crate::node::NodeId;
-use crate::quorum::{Places, Progress, Quorum, Tracker, Zones};
+use crate::quorum::{Places, Quorum, QuorumState, Tracker, Zones};
 
 /// The nodes that take part in requests.
 #[derive(Default)]
@@ -88,6 +88,6 @@ impl<'a> Quorums<'a> {
                 tracker.acknowledge_by_fallback(place);
             }
         }
-        tracker.progress() == Progress::Met
+        tracker.progress() == QuorumState::Met
     }
 }

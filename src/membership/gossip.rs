@@ -10,7 +10,7 @@ use super::heartbeats::{Beat, Heartbeats, PHI_DOWN, Presence, Wakefulness};
 use super::list::{MemberList, MemberVersions};
 use super::member::{Life, Member, Profile, ProfileVersion, PublishedProfile};
 use super::reachability::Reachability;
-use crate::cluster::Progress;
+use crate::cluster::LayoutProgress;
 use crate::entropy::Entropy;
 use crate::failure::Distances;
 use crate::limits::GOSSIP_LEN_MAX;
@@ -273,7 +273,7 @@ impl Gossip {
     }
 
     /// Publishes this node's progress in layout changes, if the progress has changed.
-    pub fn report(&mut self, progress: Progress) {
+    pub fn report(&mut self, progress: LayoutProgress) {
         let profile = self.options.profile.clone();
         if profile.progress != progress {
             self.publish(Profile { progress, ..profile });

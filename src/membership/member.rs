@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::MemberState;
-use crate::cluster::Progress;
+use crate::cluster::LayoutProgress;
 use crate::failure::Distances;
 use crate::message::hello::VersionRange;
 use crate::node::{IncarnationId, NodeId};
@@ -166,7 +166,7 @@ pub struct Profile {
     /// The node's share of the data, relative to the other members.
     pub capacity: u32,
     /// The node's progress in layout changes.
-    pub progress: Progress,
+    pub progress: LayoutProgress,
     /// The node's disk usage when it last crossed a watermark; `None` while free space is above all watermarks.
     pub low_disk: Option<DiskUsage>,
     /// The protocol versions that the node speaks.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::gc::SliceClock;
 use crate::key::BucketId;
 use crate::layout::View;
-use crate::register::{Stage, Standing};
+use crate::register::{RecoveryState, Stage};
 
 /// Reads a range of the keys of one partition key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub struct ReplicaQuery {
 pub struct ReplicaQueried {
     pub view: View,
     /// Always `Recovered` in a bucket that is not linearizable.
-    pub standing: Standing,
+    pub recovery_state: RecoveryState,
     /// The slice clock before the read.
     pub clock: SliceClock,
     /// The first keys of the range that have a record, in the order of the query.

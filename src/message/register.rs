@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::replica::Address;
 use crate::layout::View;
 use crate::node::OperationId;
-use crate::register::{Ballot, Round, Stage, Standing};
+use crate::register::{Ballot, RecoveryState, Round, Stage};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
 use crate::time::WallTime;
@@ -92,10 +92,10 @@ pub struct AcceptorReplies {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AcceptorReply {
     /// The acceptor has promised this round, or has accepted its record.
-    Granted(Standing, Round),
+    Granted(RecoveryState, Round),
     /// `record` is empty unless the request asks for it.
     Holds {
-        standing: Standing,
+        recovery_state: RecoveryState,
         ballot: Ballot,
         is_vote: bool,
         record: Bytes,

@@ -13,7 +13,7 @@ use crate::listing::ListingQuorum;
 use crate::message::client::{Got, RequestError};
 use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
 use crate::node::NodeId;
-use crate::register::{Standing, Voters};
+use crate::register::{RecoveryState, Voters};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{ContextSecret, Record};
@@ -90,7 +90,7 @@ impl QueryRound {
         let is_first = self.unasked.len() == self.owners;
         let mut requests = Vec::new();
         while !self.unasked.is_empty() {
-            let mut expected = self.nodes_with(Standing::Recovered);
+            let mut expected = self.nodes_with(RecoveryState::Recovered);
             expected.extend(&self.in_flight);
             if !is_late && self.quorum.is_met_by(&expected) {
                 break;
@@ -126,29 +126,29 @@ impl QueryRound {
 
     /// Takes the owners that have not replied for down, if the others are a quorum. Otherwise a retry would need them too.
     pub fn stop_awaiting(&mut self) {
-        let mut counted = self.nodes_with(Standing::Recovered);
-        counted.extend(self.nodes_with(Standing::Unrecovered));
+        let mut counted = self.nodes_with(RecoveryState::Recovered);
+        counted.extend(self.nodes_with(RecoveryState::Unrecovered));
         if self.quorum.is_met_by(&counted) {
             self.in_flight.clear();
         }
     }
 
-    fn nodes_with(&self, standing: Standing) -> Vec<NodeId> {
-        self.replies.iter().filter(|(_, reply)| reply.standing == standing).map(|(node, _)| *node).collect()
+    fn nodes_with(&self, recovery_state: RecoveryState) -> Vec<NodeId> {
+        self.replies.iter().filter(|(_, reply)| reply.recovery_state == recovery_state).map(|(node, _)| *node).collect()
     }
 
     /// The keys, or the error of a round without a quorum; `None` while replies are awaited. As in a get, a store that has
     /// not recovered counts only if every owner that is not down has replied (CONSENSUS.md, "Quorums").
     pub fn decide(&mut self, now: WallTime, secret: &ContextSecret) -> Option<Result<Found, RequestError>> {
-        let mut counted = self.nodes_with(Standing::Recovered);
+        let mut counted = self.nodes_with(RecoveryState::Recovered);
         if self.quorum.is_met_by(&counted) {
-            self.replies.retain(|(_, reply)| reply.standing == Standing::Recovered);
+            self.replies.retain(|(_, reply)| reply.recovery_state == RecoveryState::Recovered);
             return Some(Ok(self.found(now, secret)));
         }
         if !self.in_flight.is_empty() || !self.unasked.is_empty() {
             return None;
         }
-        counted.extend(self.nodes_with(Standing::Unrecovered));
+        counted.extend(self.nodes_with(RecoveryState::Unrecovered));
         if self.is_opposed || !self.quorum.is_met_by(&counted) {
             let (replied, owners) = (counted.len(), self.owners);
             let cause =
@@ -190,7 +190,7 @@ impl QueryRound {
         let mut agree = true;
         for ((_, reply), entry) in self.replies.iter().zip(entries) {
             agree &= match entry {
-                _ if reply.standing == Standing::Lost => true,
+                _ if reply.recovery_state == RecoveryState::Lost => true,
                 Some(entry) => entry.state.is_some() && entry.state == full.state,
                 // This owner has purged the tombstone. A get would write it again, and so keep it for ever.
                 None => Record::decode(&full.record).is_ok_and(|own| own.is_purgeable(|dot| reply.clock.covers(dot))),

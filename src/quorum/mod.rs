@@ -6,5 +6,5 @@ mod zones;
 
 pub use cartwheel_wire::quorum::{NoQuorumKind, Quorum, QuorumKind, majority};
 pub use places::{PLACES_MAX, Places};
-pub use tracker::{Progress, Tally, Tracker};
+pub use tracker::{QuorumState, Tally, Tracker};
 pub use zones::{Majority, Zones};

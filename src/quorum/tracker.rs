@@ -10,7 +10,7 @@ use crate::failpoints::{self, PlantedBug};
 
 /// Whether a request has its quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum QuorumState {
     /// The quorum is not met yet, but enough replies may still come.
     Pending,
     /// The quorum is met in every owner set.
@@ -19,7 +19,7 @@ pub enum Progress {
     Unreachable,
 }
 
-/// The reply counts from which [`Progress`] is derived, for error messages.
+/// The reply counts from which [`QuorumState`] is derived, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// Places that must acknowledge.
@@ -168,14 +168,14 @@ impl Tracker {
     }
 
     /// Whether the request has its quorum.
-    pub fn progress(&self) -> Progress {
+    pub fn progress(&self) -> QuorumState {
         debug_assert!(self.acknowledged.and(self.failed).is_empty(), "a place has acknowledged and failed: {self:?}");
-        let mut progress = Progress::Met;
+        let mut progress = QuorumState::Met;
         for (owners, tally) in self.tallies() {
             match progress_of(owners, tally) {
-                Progress::Unreachable => return Progress::Unreachable,
-                Progress::Pending => progress = Progress::Pending,
-                Progress::Met => {}
+                QuorumState::Unreachable => return QuorumState::Unreachable,
+                QuorumState::Pending => progress = QuorumState::Pending,
+                QuorumState::Met => {}
             }
         }
         progress
@@ -224,15 +224,15 @@ impl Tracker {
     }
 }
 
-fn progress_of(places: u8, tally: Tally) -> Progress {
+fn progress_of(places: u8, tally: Tally) -> QuorumState {
     debug_assert!(tally.failed <= places, "{tally:?} of {places} places");
     if tally.acknowledged >= tally.required {
-        return Progress::Met;
+        return QuorumState::Met;
     }
     if places - tally.failed >= tally.required {
-        return Progress::Pending;
+        return QuorumState::Pending;
     }
-    Progress::Unreachable
+    QuorumState::Unreachable
 }
 
 #[cfg(test)]
@@ -243,11 +243,11 @@ mod tests {
     fn two_acks_of_three_meet_the_quorum_despite_one_failure() {
         let mut tracker = Tracker::new(Places::first(3), 2);
         tracker.acknowledge(0);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
         tracker.fail(1);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
         tracker.acknowledge(2);
-        assert_eq!(tracker.progress(), Progress::Met);
+        assert_eq!(tracker.progress(), QuorumState::Met);
     }
 
     #[test]
@@ -257,7 +257,7 @@ mod tests {
             tracker.acknowledge(place);
         }
         assert_eq!(tracker.tally().acknowledged, 1);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
     }
 
     #[test]
@@ -271,9 +271,9 @@ mod tests {
         let mut tracker = tracker.joined_by(places([2, 3, 4]), 2);
         tracker.acknowledge(0);
         tracker.acknowledge(2);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
         tracker.acknowledge(4);
-        assert_eq!(tracker.progress(), Progress::Met);
+        assert_eq!(tracker.progress(), QuorumState::Met);
     }
 
     #[test]
@@ -291,15 +291,15 @@ mod tests {
         for place in 0..3 {
             tracker.acknowledge(place);
         }
-        assert_eq!(tracker.progress(), Progress::Pending, "one zone has nothing");
+        assert_eq!(tracker.progress(), QuorumState::Pending, "one zone has nothing");
         tracker.fail(3);
         tracker.await_fallback(3);
         tracker.acknowledge_by_fallback(3);
-        assert_eq!(tracker.progress(), Progress::Unreachable, "a fallback is elsewhere");
+        assert_eq!(tracker.progress(), QuorumState::Unreachable, "a fallback is elsewhere");
         let tally = tracker.tally();
         assert_eq!((tally.required, tally.acknowledged), (1, 0));
         tracker.acknowledge(3);
-        assert_eq!(tracker.progress(), Progress::Met);
+        assert_eq!(tracker.progress(), QuorumState::Met);
     }
 
     #[test]
@@ -307,12 +307,12 @@ mod tests {
         let mut tracker = Tracker::new(Places::first(3), 2);
         tracker.fail(0);
         tracker.fail(1);
-        assert_eq!(tracker.progress(), Progress::Unreachable);
+        assert_eq!(tracker.progress(), QuorumState::Unreachable);
         tracker.await_fallback(1);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
         tracker.acknowledge(2);
         tracker.acknowledge_by_fallback(1);
-        assert_eq!(tracker.progress(), Progress::Met);
+        assert_eq!(tracker.progress(), QuorumState::Met);
     }
 
     #[test]
@@ -322,7 +322,7 @@ mod tests {
         tracker.acknowledge_by_fallback(1);
         tracker.acknowledge(1);
         assert_eq!(tracker.tally().acknowledged, 1);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
     }
 
     #[test]
@@ -332,10 +332,10 @@ mod tests {
         tracker.fail(1);
         tracker.await_fallback(1);
         tracker.acknowledge_by_fallback(1);
-        assert_eq!(tracker.progress(), Progress::Pending);
+        assert_eq!(tracker.progress(), QuorumState::Pending);
         tracker.fail(2);
-        assert_eq!(tracker.progress(), Progress::Unreachable);
+        assert_eq!(tracker.progress(), QuorumState::Unreachable);
         tracker.acknowledge(2);
-        assert_eq!(tracker.progress(), Progress::Met);
+        assert_eq!(tracker.progress(), QuorumState::Met);
     }
 }

@@ -15,7 +15,7 @@ use crate::message::client::{RequestError, Sibling};
 use crate::message::register::EvictedOutcome;
 use crate::store::StoredKey;
 use crate::time::WallTime;
-use crate::usage::{Growth, Shortage};
+use crate::usage::{Growth, OutOfSpace};
 use crate::version::{Attributes, Dot, Extras, Record, RequestId, Stamp, Unresolved, Value, Version};
 
 /// A batch, as the proposer gives it to its own replica.
@@ -39,7 +39,7 @@ pub struct Proposal {
     pub attempt_age_ms: u64,
     pub dedup: DedupPolicy,
     /// The lack of space for which the operations that need space are refused.
-    pub shortage: Option<Shortage>,
+    pub out_of_space: Option<OutOfSpace>,
     /// For an item of a table.
     pub table: Option<Port>,
 }
@@ -171,7 +171,7 @@ impl Register {
         let intent = self.intent.as_deref()?;
         // The job `gc` finds an abandoned reservation by a get that has to wait.
         let is_recent = |due_ms| now.0 < due_ms && !Unresolved::is_postdated(WallTime(due_ms), now);
-        if !is_write && intent.is_reservation() && self.due_ms.is_some_and(is_recent) {
+        if !is_write && intent.is_key_lock() && self.due_ms.is_some_and(is_recent) {
             return None;
         }
         let passes = if is_write { PlantedBug::WritePastAnIntent } else { PlantedBug::ReadPastAnIntent };
@@ -184,7 +184,7 @@ impl Register {
 
     fn expire(&mut self, proposal: &Proposal) {
         // The transaction's condition has found the value, and must hold until the commit.
-        if self.blocking_intent(true, proposal.time).is_some_and(|intent| !intent.is_reservation()) {
+        if self.blocking_intent(true, proposal.time).is_some_and(|intent| !intent.is_key_lock()) {
             return;
         }
         // Another proposer has granted the lease by its own clock, and a lease must never end early.
@@ -232,8 +232,8 @@ impl Register {
             }
         };
         // The write makes the outcome final: no record of an earlier attempt can be chosen after it.
-        if operation.is_repeat {
-            self.entries.note_repeat(operation);
+        if operation.is_retry {
+            self.entries.note_retry(operation);
             self.is_changed |= !failpoints::is_planted(PlantedBug::AnswerRepeatsByARead);
         }
         if matches!(outcome.verdict, Verdict::Unchanged | Verdict::ConditionFailed) && outcome.version == self.version {
@@ -264,7 +264,7 @@ impl Register {
             self.is_changed = true;
         }
         // Without an entry, the delayed first attempt could succeed after its retry has failed.
-        if applied.has_changed || operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
+        if applied.has_changed || operation.is_retry && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
             self.entries.add(operation, &applied, version, proposal.dedup.replies);
         }
         Ok(Outcome { verdict: applied.verdict, version, value: None, payload: applied.payload })
@@ -278,8 +278,8 @@ impl Register {
         proposal: &Proposal,
     ) -> Result<(), RequestError> {
         let growth = Growth::of_values(self.value.as_ref(), next);
-        if let Some(shortage) = &proposal.shortage {
-            shortage.check(growth)?;
+        if let Some(out_of_space) = &proposal.out_of_space {
+            out_of_space.check(growth)?;
         }
         self.growth = self.growth.max(growth);
         let expires_ms = next.and_then(|next| next.expires_ms);
@@ -318,7 +318,7 @@ pub(crate) fn apply(
     });
     let outcomes = outcomes.collect();
     if register.round.is_some_and(|round| round != proposal.round) {
-        register.entries.expect_repeats(proposal.time);
+        register.entries.expect_retries(proposal.time);
     }
     register.entries.evict(entries, proposal.time, &proposal.dedup);
     outcomes
@@ -336,13 +336,13 @@ mod tests {
     const START_MS: u64 = 1_800_000_000_000;
 
     /// An increment that was first sent so many milliseconds after the start, which also are its id.
-    fn increment(at_ms: u64, is_repeat: bool) -> Operation {
+    fn increment(at_ms: u64, is_retry: bool) -> Operation {
         Operation {
             change: Change::Increment { delta: 1, bound: None, expiry: Expiry::After(10_000_000) },
             guard: Guard::Always,
             request: RequestId::new(at_ms.into()),
             stamp: Stamp::next(WallTime(START_MS + at_ms), Stamp::ZERO),
-            is_repeat,
+            is_retry,
         }
     }
 
@@ -362,7 +362,7 @@ mod tests {
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
             dedup: DedupPolicy { recent_ms: 0, ..DedupPolicy::of_keys(60_000) },
-            shortage: None,
+            out_of_space: None,
             table: None,
         }
     }
@@ -383,7 +383,7 @@ mod tests {
     #[test]
     fn a_reservation_holds_up_writes_until_the_prepare_of_its_request_and_gets_only_once_it_is_old() {
         let mut register = Register::default();
-        run(&mut register, 1, 1, step(1, TransactionChange::Reserve(owner("ours", 1)))).unwrap();
+        run(&mut register, 1, 1, step(1, TransactionChange::Lock(owner("ours", 1)))).unwrap();
         assert_eq!(run(&mut register, 1, 2, increment(2, false)), Ok(Verdict::Blocked));
         assert_eq!(run(&mut register, 1, 2, Operation::get()), Ok(Verdict::Unchanged));
         assert_eq!(run(&mut register, 1, 3_000, Operation::get()), Ok(Verdict::Blocked));
@@ -395,23 +395,23 @@ mod tests {
         assert_eq!(run(&mut register, 1, 3, prepare(owner("ours", 3))), Ok(Verdict::Replies));
         assert_eq!(run(&mut register, 1, 4, Operation::get()), Ok(Verdict::Blocked));
         // A late copy of the reservation must not replace the intent.
-        let late = step(1, TransactionChange::Reserve(owner("ours", 1)));
+        let late = step(1, TransactionChange::Lock(owner("ours", 1)));
         assert_eq!(run(&mut register, 1, 5, late), Ok(Verdict::Blocked));
     }
 
     #[test]
     fn a_reservation_from_a_clock_that_was_ahead_holds_up_a_get() {
         let mut register = Register::default();
-        run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Reserve(owner("ours", 1)))).unwrap();
+        run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Lock(owner("ours", 1)))).unwrap();
         assert_eq!(run(&mut register, 1, 3_599_000, Operation::get()), Ok(Verdict::Unchanged));
         assert_eq!(run(&mut register, 1, 1, Operation::get()), Ok(Verdict::Blocked));
     }
 
     #[test]
     fn a_shortage_refuses_a_prepare_that_adds_but_no_transaction_record() {
-        let shortage = Some(Shortage::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
+        let out_of_space = Some(OutOfSpace::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
         let is_taken = |change| {
-            let proposal = Proposal { shortage: shortage.clone(), ..proposal(1, 1, step(1, change)) };
+            let proposal = Proposal { out_of_space: out_of_space.clone(), ..proposal(1, 1, step(1, change)) };
             run_proposal(&mut Register::default(), &proposal).is_ok()
         };
         let (owner, change) = (owner("ours", 1), increment(1, false).change);
@@ -437,8 +437,8 @@ mod tests {
     #[test]
     fn no_attempt_is_applied_after_the_entry_of_its_repeat_was_evicted() {
         let mut register = after_an_evicted_repeat(0);
-        for is_repeat in [false, true] {
-            assert_eq!(run(&mut register, 1, 6_000, increment(0, is_repeat)), Err(RequestError::RetryTooLate));
+        for is_retry in [false, true] {
+            assert_eq!(run(&mut register, 1, 6_000, increment(0, is_retry)), Err(RequestError::RetryTooLate));
         }
         assert_eq!(run(&mut register, 1, 6_000, increment(5_019, true)), Ok(Verdict::Changed(21)));
     }

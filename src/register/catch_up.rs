@@ -24,11 +24,11 @@ use crate::store::SliceId;
 #[derive(Debug)]
 pub struct CatchUp {
     view: View,
-    slices: BTreeMap<SliceId, Progress>,
+    slices: BTreeMap<SliceId, SliceCatchUp>,
 }
 
 #[derive(Debug)]
-struct Progress {
+struct SliceCatchUp {
     round: Round,
     voters: Voters,
     /// The owners whose records of earlier rounds the proposer has, including the proposer.
@@ -43,7 +43,7 @@ impl CatchUp {
         for (slice, round) in rounds {
             let voters = Voters::of(layout, slice);
             let merged = voters.places(|owner| owner == proposer);
-            slices.insert(slice, Progress { round, voters, merged });
+            slices.insert(slice, SliceCatchUp { round, voters, merged });
         }
         Self { view: layout.view(), slices }
     }
@@ -51,7 +51,7 @@ impl CatchUp {
     /// The request that precedes the exchange with `peer`; `None` if the peer owns no slice that still lacks a quorum.
     pub fn request(&self, peer: NodeId) -> Option<PromisesRaise> {
         let mut rounds = Vec::new();
-        for (slice, Progress { round, voters, merged }) in &self.slices {
+        for (slice, SliceCatchUp { round, voters, merged }) in &self.slices {
             if !voters.is_quorum(*merged) && voters.place(peer).is_some_and(|place| !merged.contains(place)) {
                 rounds.push((*slice, *round));
             }

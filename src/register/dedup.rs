@@ -164,7 +164,7 @@ impl DedupEntries {
         mut cached: impl FnMut(&Entry) -> Option<Bytes>,
     ) {
         for operation in operations {
-            if operation.is_repeat
+            if operation.is_retry
                 && let Some(&entry) = self.entry(short_id(operation))
                 && entry[24] == REPLIES_TAG
                 && self.outcome_of(&entry).is_none()
@@ -240,9 +240,9 @@ impl DedupEntries {
         {
             return false;
         }
-        let may_follow_a_repeat =
+        let may_follow_a_retry =
             operation.stamp <= self.repeated && !failpoints::is_planted(PlantedBug::IgnoreRepeatStamp);
-        (operation.is_repeat || may_follow_a_repeat)
+        (operation.is_retry || may_follow_a_retry)
             && operation.earliest_stamp() <= self.evicted
             && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
     }
@@ -262,7 +262,7 @@ impl DedupEntries {
 
     /// Makes a hot key keep its entries as it does after a repeat. A new proposer would otherwise evict them before the
     /// repeats of its predecessor's writes arrive.
-    pub(super) fn expect_repeats(&mut self, now: WallTime) {
+    pub(super) fn expect_retries(&mut self, now: WallTime) {
         if now.0.abs_diff(self.evicted.time().0) < FAILOVER_MS {
             // A later stamp would refuse first attempts that are still on their way, or whose clock is behind.
             let latest = Stamp::next(WallTime(now.0.saturating_sub(FAILOVER_MS / 3)), Stamp::ZERO);
@@ -270,7 +270,7 @@ impl DedupEntries {
         }
     }
 
-    pub(super) fn note_repeat(&mut self, operation: &Operation) {
+    pub(super) fn note_retry(&mut self, operation: &Operation) {
         self.repeated = self.repeated.max(operation.stamp);
     }
 

@@ -238,7 +238,7 @@ mod tests {
             change: Change::Delete,
             request: RequestId::new(id.into()),
             stamp,
-            is_repeat: true,
+            is_retry: true,
             ..Operation::get()
         }
     }

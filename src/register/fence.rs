@@ -37,11 +37,11 @@ pub struct Fenced {
 #[derive(Debug)]
 pub struct Fence {
     node: NodeId,
-    slices: BTreeMap<SliceId, Progress>,
+    slices: BTreeMap<SliceId, SliceFence>,
 }
 
 #[derive(Debug)]
-struct Progress {
+struct SliceFence {
     fenced: Fenced,
     /// How many of the peers must reply.
     required: usize,
@@ -73,7 +73,7 @@ impl Fence {
             let peers: BTreeSet<_> = owners.filter(|owner| *owner != node && !is_removed(*owner)).collect();
             let required = peers.len().min(required.into());
             let fenced = Fenced { slice, stage: voters.stage, round: Round(0), peers };
-            (slice, Progress { fenced, required, promises: BTreeMap::new() })
+            (slice, SliceFence { fenced, required, promises: BTreeMap::new() })
         };
         Self { node, slices: slices.into_iter().map(progress).collect() }
     }
@@ -81,7 +81,7 @@ impl Fence {
     /// The rounds that each node, this one included, has to promise in the current step; 0 in the first.
     pub fn requests(&self) -> BTreeMap<NodeId, Vec<(SliceId, Round)>> {
         let mut requests = BTreeMap::<_, Vec<_>>::new();
-        for Progress { fenced, .. } in self.slices.values() {
+        for SliceFence { fenced, .. } in self.slices.values() {
             for owner in fenced.peers.iter().chain([&self.node]) {
                 requests.entry(*owner).or_default().push((fenced.slice, fenced.round));
             }
@@ -97,7 +97,7 @@ impl Fence {
 
     /// Ends a step, and drops the slices that lack a reply.
     pub fn end_step(&mut self) {
-        self.slices.retain(|_, Progress { fenced, required, promises }| {
+        self.slices.retain(|_, SliceFence { fenced, required, promises }| {
             let promises = std::mem::take(promises);
             if fenced.round == Round(0) {
                 fenced.round = promises.values().copied().max().unwrap_or_default().next();

@@ -76,13 +76,13 @@ impl Intent {
         self.owner.attempt == attempt
     }
 
-    pub(super) fn is_reservation(&self) -> bool {
+    pub(super) fn is_key_lock(&self) -> bool {
         self.write == IntendedWrite::Undecided
     }
 
     /// Whether this is a reservation for the request of `owner`.
-    pub(super) fn is_reserved_for(&self, owner: &IntentOwner) -> bool {
-        self.is_reservation() && self.owner.record == owner.record
+    pub(super) fn is_locked_for(&self, owner: &IntentOwner) -> bool {
+        self.is_key_lock() && self.owner.record == owner.record
     }
 
     /// The reply to the prepare, on a key whose committed value has the version `current`.

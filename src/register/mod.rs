@@ -48,6 +48,6 @@ pub use operation::{Change, Guard, Operation, TransactionChange, parse_integer};
 pub use outcome::{Applied, Outcome, Payload, Verdict};
 pub use outcome_cache::OutcomeCache;
 pub use port::{Port, PortRules, PortWrite, Ports, WriteTime, WriteUse};
-pub use promises::{Promises, Recovery, Standing};
+pub use promises::{Promises, Recovery, RecoveryState};
 pub use steady_time::SteadyTime;
 pub use voters::Voters;

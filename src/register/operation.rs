@@ -20,7 +20,7 @@ pub struct Operation {
     /// The client's timestamp, which all attempts share. For a get, the ballot of a vote that the get must settle.
     pub stamp: Stamp,
     /// Whether an earlier attempt may have been applied, or may still be.
-    pub is_repeat: bool,
+    pub is_retry: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum TransactionChange {
         committed: Option<u64>,
     },
     Record(AttemptId, RecordStep),
-    Reserve(IntentOwner),
+    Lock(IntentOwner),
 }
 
 /// The condition of a change.
@@ -76,7 +76,7 @@ pub enum Guard {
 impl Operation {
     pub fn get() -> Self {
         let request = RequestId::new(0);
-        Self { change: Change::Nothing, guard: Guard::Always, request, stamp: Stamp::ZERO, is_repeat: false }
+        Self { change: Change::Nothing, guard: Guard::Always, request, stamp: Stamp::ZERO, is_retry: false }
     }
 
     pub fn is_write(&self) -> bool {

@@ -27,7 +27,7 @@ const KEY: &[u8] = b"clock/p";
 /// How an acceptor's reply counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "u8", from = "u8")]
-pub enum Standing {
+pub enum RecoveryState {
     /// The reply counts.
     Recovered,
     /// The store may be an old copy. The reply counts once every owner that is not down has replied too.
@@ -36,13 +36,13 @@ pub enum Standing {
     Lost,
 }
 
-impl From<Standing> for u8 {
-    fn from(standing: Standing) -> Self {
-        standing as Self
+impl From<RecoveryState> for u8 {
+    fn from(recovery_state: RecoveryState) -> Self {
+        recovery_state as Self
     }
 }
 
-impl From<u8> for Standing {
+impl From<u8> for RecoveryState {
     fn from(number: u8) -> Self {
         [Self::Recovered, Self::Unrecovered].get(usize::from(number)).copied().unwrap_or(Self::Lost)
     }
@@ -198,12 +198,12 @@ impl Promises {
         self.slices.get(&slice).map_or(&Recovery::Due, |slice| &slice.recovery)
     }
 
-    pub(crate) fn standing(&self, slice: SliceId) -> Standing {
+    pub(crate) fn recovery_state(&self, slice: SliceId) -> RecoveryState {
         match self.recovery(slice) {
-            Recovery::Done => Standing::Recovered,
-            _ if self.is_rebuilding && !failpoints::is_planted(PlantedBug::CountALostStore) => Standing::Lost,
-            _ if failpoints::is_planted(PlantedBug::TrustAStart) => Standing::Recovered,
-            _ => Standing::Unrecovered,
+            Recovery::Done => RecoveryState::Recovered,
+            _ if self.is_rebuilding && !failpoints::is_planted(PlantedBug::CountALostStore) => RecoveryState::Lost,
+            _ if failpoints::is_planted(PlantedBug::TrustAStart) => RecoveryState::Recovered,
+            _ => RecoveryState::Unrecovered,
         }
     }
 

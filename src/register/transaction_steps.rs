@@ -28,7 +28,7 @@ impl Register {
             TransactionChange::Prepare { owner, change, on_conflict, returns_value } => {
                 let prepared = Operation { change: change.clone(), ..operation.clone() };
                 let replaces = failpoints::is_planted(PlantedBug::PrepareOverAnIntent);
-                self.end_reservation(owner);
+                self.unlock(owner);
                 let mut reply = match self.intent.as_deref() {
                     Some(intent) if intent.is_of(owner.attempt) => intent.prepared(self.version, None),
                     Some(intent) if *on_conflict == OnConflict::Wait => return Ok(Outcome::blocked(&intent.owner)),
@@ -51,8 +51,8 @@ impl Register {
                 }
                 reply
             }
-            TransactionChange::Reserve(owner) => {
-                self.end_reservation(owner);
+            TransactionChange::Lock(owner) => {
+                self.unlock(owner);
                 if let Some(intent) = &self.intent
                     && !failpoints::is_planted(PlantedBug::ReserveOverAnIntent)
                 {
@@ -115,8 +115,8 @@ impl Register {
     }
 
     /// Removes the reservation for the request of `owner`, if the key has one.
-    fn end_reservation(&mut self, owner: &IntentOwner) {
-        if self.intent.as_ref().is_some_and(|intent| intent.is_reserved_for(owner)) {
+    fn unlock(&mut self, owner: &IntentOwner) {
+        if self.intent.as_ref().is_some_and(|intent| intent.is_locked_for(owner)) {
             self.intent = None;
             self.due_ms = None;
             self.is_changed = true;

@@ -14,7 +14,8 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+    self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, RecoveryState, Register, Round,
+    Stage,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -35,7 +36,7 @@ impl<A: Clone> Command<A> {
             // The proposer of a later round may have had this record chosen, and an old snapshot would not know that round.
             if let Action::Acceptor(_, request) = &self.action
                 && request.as_accept().is_some_and(|(record, _)| Ballot::of(record).round() >= promises.round(slice))
-                && promises.standing(slice) == Standing::Recovered
+                && promises.recovery_state(slice) == RecoveryState::Recovered
                 && check_stage(ring, node, slice, *stage).is_ok()
             {
                 error = ReplicaError::bucket_closed();
@@ -108,7 +109,7 @@ impl<A: Clone> Replica<A> {
     pub fn recovered_among(&self, rounds: &[(SliceId, Round)]) -> RecoveredPromises {
         let mut rounds = rounds.to_vec();
         if !failpoints::is_planted(PlantedBug::CatchUpFromAnOldCopy) {
-            rounds.retain(|(slice, _)| self.promises().standing(*slice) == Standing::Recovered);
+            rounds.retain(|(slice, _)| self.promises().recovery_state(*slice) == RecoveryState::Recovered);
         }
         RecoveredPromises { rounds, origins: vec![self.origin()] }
     }
@@ -170,7 +171,7 @@ impl<A: Clone> Replica<A> {
             Action::Propose(_, proposal) => return self.propose(command, proposal, found, effects),
             _ => return Err(MALFORMED),
         };
-        let standing = self.promises().standing(slice);
+        let recovery_state = self.promises().recovery_state(slice);
         let promised = self.promises().round(slice);
         let reply = match *request {
             AcceptorRequest::Accept(ref record, _) => return self.accept(command, stage, record, found, effects),
@@ -187,15 +188,17 @@ impl<A: Clone> Replica<A> {
                 self.pipeline.reply_once_durable(command, reply, effects);
                 return Ok(());
             }
-            AcceptorRequest::Begin(_) if standing == Standing::Lost => AcceptorReply::Failed(ReplicaError::Rebuilding),
+            AcceptorRequest::Begin(_) if recovery_state == RecoveryState::Lost => {
+                AcceptorReply::Failed(ReplicaError::Rebuilding)
+            }
             AcceptorRequest::Begin(least) => {
-                AcceptorReply::Granted(standing, self.pipeline.promises.begin(slice, least, stage))
+                AcceptorReply::Granted(recovery_state, self.pipeline.promises.begin(slice, least, stage))
             }
             AcceptorRequest::Prepare(round) => {
                 let repeats = round == promised && failpoints::is_planted(PlantedBug::PromiseTwice);
                 self.refuse_unless(round > promised || repeats, slice)?;
                 self.pipeline.promises.raise(slice, round, stage);
-                AcceptorReply::Granted(standing, round)
+                AcceptorReply::Granted(recovery_state, round)
             }
             AcceptorRequest::Pull(round, known) => {
                 self.refuse_unless(round >= promised, slice)?;
@@ -216,7 +219,7 @@ impl<A: Clone> Replica<A> {
         let ballot = found.ballot();
         let is_vote = self.counts_as_vote(slice, ballot, found.is_vote());
         let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
-        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record, time }
+        AcceptorReply::Holds { recovery_state: self.promises().recovery_state(slice), ballot, is_vote, record, time }
     }
 
     /// Whether a stored register counts as a vote in a read. `is_marked` says that an Accept has stored it.
@@ -274,7 +277,8 @@ impl<A: Clone> Replica<A> {
         }
         let record = Record::with_vote(record, self.promises().may_vote(slice));
         let change = Change { replaced: found.replaced(), expiry: found.expiry(), record };
-        let reply = ReplicaReply::Acceptor(AcceptorReply::Granted(self.promises().standing(slice), ballot.round()));
+        let reply =
+            ReplicaReply::Acceptor(AcceptorReply::Granted(self.promises().recovery_state(slice), ballot.round()));
         self.pipeline.store_and_reply(command, Some(change), reply, effects);
     }
 

@@ -15,7 +15,7 @@ use crate::node::{NodeId, OperationId};
 use crate::register::{Proposal, Proposed, Stage};
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
-use crate::usage::Shortage;
+use crate::usage::OutOfSpace;
 use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, Record, RequestId, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.
@@ -225,7 +225,7 @@ pub struct Terms {
     /// The result of the read that precedes a conditional write, an add or an increment.
     pub found: Record,
     /// The lack of space for which the write is refused if it needs space.
-    pub shortage: Option<Shortage>,
+    pub out_of_space: Option<OutOfSpace>,
 }
 
 /// An operation on a set or a counter.

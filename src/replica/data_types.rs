@@ -99,7 +99,7 @@ pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
             elements: Vec::new(),
             condition: None,
             found: Record::new(),
-            shortage: None,
+            out_of_space: None,
             ..*terms
         })),
         ..*write

@@ -36,13 +36,13 @@ pub(super) fn refusal_of_write(
     before: Option<&Bytes>,
     after: &Record,
 ) -> Option<ReplicaReply> {
-    let shortage = write.terms.as_ref().and_then(|terms| terms.shortage.as_ref());
-    if shortage.is_none() && DiskUsage::reaches(disk, DiskPressure::Full).is_none() {
+    let out_of_space = write.terms.as_ref().and_then(|terms| terms.out_of_space.as_ref());
+    if out_of_space.is_none() && DiskUsage::reaches(disk, DiskPressure::Full).is_none() {
         return None;
     }
     let growth = Growth::of_records(&decoded(before), after);
-    if let Some(shortage) = shortage
-        && let Err(error) = shortage.check(growth)
+    if let Some(out_of_space) = out_of_space
+        && let Err(error) = out_of_space.check(growth)
     {
         return Some(ReplicaReply::Refused(Box::new(error)));
     }

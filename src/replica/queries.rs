@@ -14,7 +14,7 @@ use crate::gc::SliceClock;
 use crate::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
 use crate::node::NodeId;
-use crate::register::{Ballot, Standing};
+use crate::register::{Ballot, RecoveryState};
 use crate::ring::Ring;
 use crate::store::{Range, RangeRead, SliceId, StoredKey};
 use crate::version::{Origin, Record, RecordHeader};
@@ -23,7 +23,7 @@ use crate::version::{Origin, Record, RecordHeader};
 #[derive(Clone, Debug)]
 pub struct QueryTerms {
     origin: Origin,
-    standing: Standing,
+    recovery_state: RecoveryState,
     clock: SliceClock,
 }
 
@@ -58,21 +58,21 @@ impl OwnerQuery {
 impl<A: Clone> Replica<A> {
     /// `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
-        let standing = self.standing_for((ring, node), query)?;
-        Some(QueryTerms { origin: self.origin(), standing, clock: self.clock(query.slice()) })
+        let recovery_state = self.standing_for((ring, node), query)?;
+        Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()) })
     }
 
-    fn standing_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<Standing> {
+    fn standing_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<RecoveryState> {
         let (slice, stage) = (query.slice(), query.request.stage);
         // The records of a deleted bucket may be discarded already.
         if self.failure().is_some() || ring.is_deleted(query.request.bucket) {
             return None;
         }
         if !query.is_linearizable {
-            return ring.placement(slice).owners().contains(&node).then_some(Standing::Recovered);
+            return ring.placement(slice).owners().contains(&node).then_some(RecoveryState::Recovered);
         }
         let serves = check_stage(ring, node, slice, stage).is_ok() && self.promises().serves(slice, stage);
-        serves.then(|| self.promises().standing(slice))
+        serves.then(|| self.promises().recovery_state(slice))
     }
 
     /// The reply for a range that was read after `terms`; `None` if the replica has lost a record or the slice meanwhile.
@@ -83,7 +83,7 @@ impl<A: Clone> Replica<A> {
         terms: QueryTerms,
         read: RangeRead,
     ) -> Option<ReplicaQueried> {
-        let standing = self.standing_for((ring, node), query)?;
+        let recovery_state = self.standing_for((ring, node), query)?;
         if terms.origin.nonce() != self.origin().nonce() {
             return None;
         }
@@ -114,7 +114,11 @@ impl<A: Clone> Replica<A> {
         Some(ReplicaQueried {
             view: ring.layout().view(),
             // A store that has recovered during the read may have lacked records.
-            standing: if standing == Standing::Recovered { terms.standing } else { standing },
+            recovery_state: if recovery_state == RecoveryState::Recovered {
+                terms.recovery_state
+            } else {
+                recovery_state
+            },
             clock: terms.clock,
             entries,
             is_whole: read.whole,

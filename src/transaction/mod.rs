@@ -25,6 +25,6 @@ pub(crate) mod tests;
 pub use coordinator::{Committed, Transaction};
 pub use key_locks::{ContendedKeys, KeyLocks};
 pub use plan::{Plan, PlannedItem};
-pub use progress::Progress;
+pub use progress::RunningAttempts;
 pub use resolution::{KeyStep, Resolution, UnresolvedTransaction};
 pub use snapshot::{Compared, SnapshotRead};

@@ -7,9 +7,9 @@ use crate::time::Moment;
 
 /// When each attempt has last got the replies to its steps.
 #[derive(Debug, Default)]
-pub struct Progress(BTreeMap<u64, Moment>);
+pub struct RunningAttempts(BTreeMap<u64, Moment>);
 
-impl Progress {
+impl RunningAttempts {
     pub fn note(&mut self, attempt: u64, now: Moment) {
         self.0.insert(attempt, now);
     }

@@ -45,7 +45,7 @@ pub(crate) enum Role {
 
 /// A lack of space that concerns all owners of a key, so that no other coordinator would do better.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shortage {
+pub enum OutOfSpace {
     /// No quorum has more room than this node's disk.
     Disk(NodeId, DiskUsage),
     /// The bucket's size is over its quota.
@@ -109,7 +109,7 @@ fn size_of(value_len: usize) -> usize {
     value_len + 1
 }
 
-impl Shortage {
+impl OutOfSpace {
     /// Fails with `DiskFull` or `QuotaExceeded` if a coordinator must refuse a write with this growth.
     pub(crate) fn check(&self, mut growth: Growth) -> Result<(), RequestError> {
         if growth == Growth::Replaces && failpoints::is_planted(PlantedBug::RefuseRenewalsOverQuota) {

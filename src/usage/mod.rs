@@ -15,7 +15,7 @@ mod sizes;
 pub use client_memory::{Holder, MemoryLedger};
 pub use counts::{LargeRecords, Size};
 pub use fair_queue::{FairQueue, Flow, is_too_late_to_start};
-pub use growth::Shortage;
+pub use growth::OutOfSpace;
 pub(crate) use growth::{Growth, Role};
 pub use hot_keys::HotKeySketch;
 pub use limits::RateLimiter;

@@ -213,7 +213,7 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
         skew_ms: 0,
         attempt_age_ms: 60_000,
         dedup,
-        shortage: None,
+        out_of_space: None,
         table: None,
     };
     let store = MemoryStore::new(MemoryMode::Immediate);

@@ -46,7 +46,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         skew_ms: 0,
         attempt_age_ms: 1,
         dedup: DedupPolicy::of_keys(1),
-        shortage: None,
+        out_of_space: None,
         table: None,
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::quorum::{Places, Progress, Tracker, majority};
+use cartwheel::quorum::{Places, QuorumState, Tracker, majority};
 use proptest::prelude::*;
 
 /// The places; the owner sets are drawn from them, so that they overlap.
@@ -61,7 +61,7 @@ impl OwnerSet {
     }
 
     /// The naive twin: places that have acknowledged, places that have failed, and the progress.
-    fn recount(&self, replies: &[Reply]) -> (u8, u8, Progress) {
+    fn recount(&self, replies: &[Reply]) -> (u8, u8, QuorumState) {
         let acknowledged = |place: &usize| {
             let is = |reply: &Reply| matches!(reply, Reply::Acknowledged(by) if by == place);
             replies.iter().any(is)
@@ -74,17 +74,17 @@ impl OwnerSet {
         let no = self.places.iter().filter(|place| failed(place)).count();
         let required = usize::from(self.required());
         let progress = match () {
-            () if yes >= required => Progress::Met,
-            () if self.places.len() - no < required => Progress::Unreachable,
-            () => Progress::Pending,
+            () if yes >= required => QuorumState::Met,
+            () if self.places.len() - no < required => QuorumState::Unreachable,
+            () => QuorumState::Pending,
         };
         (yes as u8, no as u8, progress)
     }
 }
 
 /// Both owner sets need their quorum, and one that can't get it is enough to give up.
-fn both(one: Progress, other: Progress) -> Progress {
-    use Progress::{Met, Pending, Unreachable};
+fn both(one: QuorumState, other: QuorumState) -> QuorumState {
+    use QuorumState::{Met, Pending, Unreachable};
     match (one, other) {
         (Unreachable, _) | (_, Unreachable) => Unreachable,
         (Pending, _) | (_, Pending) => Pending,
@@ -101,7 +101,7 @@ proptest! {
         for counted in 0..=replies.len() {
             let (counted, next) = replies.split_at(counted);
             let one = owners.recount(counted).2;
-            let other = joint.as_ref().map_or(Progress::Met, |joint| joint.recount(counted).2);
+            let other = joint.as_ref().map_or(QuorumState::Met, |joint| joint.recount(counted).2);
             prop_assert_eq!(tracker.progress(), both(one, other));
             count(&mut tracker, &next[..next.len().min(1)]);
         }
@@ -146,7 +146,7 @@ proptest! {
         let meets = |drawn: Places| {
             let mut tracker = Tracker::new(all, majority(n));
             drawn.iter().for_each(|place| tracker.acknowledge(place));
-            tracker.progress() == Progress::Met
+            tracker.progress() == QuorumState::Met
         };
         let (one, other) = (drawn(one), drawn(other));
         if meets(one) && meets(other) {
@@ -163,8 +163,8 @@ fn a_quorum_larger_than_the_owner_set_needs_all_owners() {
         (0..acknowledged).for_each(|place| tracker.acknowledge(place));
         tracker.progress()
     };
-    assert_eq!(progress(0, 2, 2), Progress::Unreachable);
-    assert_eq!(progress(3, 4, 2), Progress::Pending);
-    assert_eq!(progress(3, 4, 3), Progress::Met);
-    assert_eq!(progress(255, 33, 31), Progress::Pending);
+    assert_eq!(progress(0, 2, 2), QuorumState::Unreachable);
+    assert_eq!(progress(3, 4, 2), QuorumState::Pending);
+    assert_eq!(progress(3, 4, 3), QuorumState::Met);
+    assert_eq!(progress(255, 33, 31), QuorumState::Pending);
 }

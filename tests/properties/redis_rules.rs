@@ -18,7 +18,7 @@ use cartwheel::register::{
 use cartwheel::replica::{Action, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::usage::Shortage;
+use cartwheel::usage::OutOfSpace;
 use cartwheel::version::{ConflictRule, RequestId, Stamp};
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
 use cartwheel_redis::{Call, KeyCommand};
@@ -63,7 +63,7 @@ fn key() -> StoredKey {
 }
 
 /// Proposes a command such as `"SET value"`, which omits its key.
-fn propose(world: &mut World, request: u128, command: &'static str, shortage: Option<Shortage>) -> Proposed {
+fn propose(world: &mut World, request: u128, command: &'static str, out_of_space: Option<OutOfSpace>) -> Proposed {
     let mut words = command.split(' ').map(Bytes::from);
     let call = KeyCommand::named(&words.next().unwrap()).unwrap().call(words.collect()).unwrap();
     let (port, request) =
@@ -83,7 +83,7 @@ fn propose(world: &mut World, request: u128, command: &'static str, shortage: Op
         skew_ms: 0,
         attempt_age_ms: 60_000,
         dedup: DedupPolicy::of_keys(60_000),
-        shortage,
+        out_of_space,
         table: None,
     };
     match world.execute(&key(), Action::Propose(Stage(3), Box::new(proposal))).remove(0) {
@@ -94,7 +94,7 @@ fn propose(world: &mut World, request: u128, command: &'static str, shortage: Op
 
 #[test]
 fn a_shortage_refuses_commands_by_their_effect_and_a_refused_command_changes_nothing() {
-    let shortage = Some(Shortage::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
+    let out_of_space = Some(OutOfSpace::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
     for (first, second, is_taken) in [
         ("SET value", "GETEX EX 100", true),
         ("SET value", "SET other", true),
@@ -110,7 +110,7 @@ fn a_shortage_refuses_commands_by_their_effect_and_a_refused_command_changes_not
         let mut world = World::seeded(1 << 40);
         world.execute(&key(), Action::Acceptor(Stage(3), AcceptorRequest::Begin(Round(1))));
         propose(&mut world, 1, first, None);
-        match propose(&mut world, 2, second, shortage.clone()) {
+        match propose(&mut world, 2, second, out_of_space.clone()) {
             Proposed::Unchanged(_, outcomes) => assert_eq!(outcomes[0].is_ok(), is_taken, "{second} after {first}"),
             Proposed::Written(_, outcomes, _) => assert!(is_taken && outcomes[0].is_ok(), "{second} after {first}"),
             Proposed::NeedsPull(_) => panic!("the proposal has its pull"),

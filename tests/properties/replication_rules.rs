@@ -2,7 +2,7 @@
 //! ends with the rule, and most also as it would end without, so that the rule is seen to matter.
 
 use bytes::Bytes;
-use cartwheel::quorum::{Places, Progress, Tracker};
+use cartwheel::quorum::{Places, QuorumState, Tracker};
 use cartwheel::time::WallTime;
 use cartwheel::version::{
     ConflictRule, Context, Dot, Extras, History, Origin, Record, RequestId, Stamp, Value, Version,
@@ -161,9 +161,9 @@ fn an_owner_and_its_fallback_are_one_acknowledgement() {
     tracker.fail(0);
     tracker.acknowledge(0);
     tracker.acknowledge(0);
-    assert_eq!(tracker.progress(), Progress::Pending);
+    assert_eq!(tracker.progress(), QuorumState::Pending);
     tracker.acknowledge(2);
-    assert_eq!(tracker.progress(), Progress::Met);
+    assert_eq!(tracker.progress(), QuorumState::Met);
 }
 
 /// Rule 8. A5 at 11.5 and B3 at 12 are concurrent; a write at C whose own clock says 11 covers B3.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::feed::{Cursor, Excerpt, Scope, TailCache};
+use cartwheel::feed::{Cursor, LogPage, Scope, TailCache};
 use cartwheel::message::feed::{ChangesRead, FeedId, Wanted};
 use cartwheel::node::NodeId;
 use cartwheel::time::Moment;
@@ -57,7 +57,7 @@ impl Tails {
     }
 
     /// See [`TailCache::excerpts`].
-    pub fn excerpts(&self, waiter: &Waiter, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<Excerpt>)> {
+    pub fn excerpts(&self, waiter: &Waiter, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<LogPage>)> {
         self.cache.lock().excerpts(waiter, cursor)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::counters::OutcomeCounters;
-use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope, Skip};
+use cartwheel::feed::{Cursor, Excerpts, LogPage, Scope, Skip};
 use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
 use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
 use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
@@ -48,7 +48,7 @@ struct Request<'a> {
 
 /// The outcome of reading one member's log.
 enum Fetched {
-    Cached(Excerpt),
+    Cached(LogPage),
     Reply(Changes),
     Failed,
     /// The member is not healthy.
@@ -211,30 +211,30 @@ impl Request<'_> {
         let mut by_member = BTreeMap::new();
         let mut has_skipped = false;
         for (member, fetched) in join_all(fetches).await {
-            let excerpt = match fetched {
-                Fetched::Cached(excerpt) => excerpt,
-                Fetched::Reply(reply) => Excerpt::of(reply, scope, cursor)?,
+            let log_page = match fetched {
+                Fetched::Cached(log_page) => log_page,
+                Fetched::Reply(reply) => LogPage::of(reply, scope, cursor)?,
                 Fetched::Failed => continue,
                 Fetched::Skipped => {
                     has_skipped = true;
                     continue;
                 }
             };
-            by_member.insert(member, excerpt);
+            by_member.insert(member, log_page);
         }
         let ranking = self.watches.node.shards.monitor.ranking.current();
         Ok((Excerpts { scope, by_member, ranking, now: self.now()?, grace: self.grace() }, has_skipped))
     }
 
-    async fn fetch(&self, member: NodeId, cached: Option<Excerpt>, read: &ChangesRead, skip: Skip) -> Fetched {
+    async fn fetch(&self, member: NodeId, cached: Option<LogPage>, read: &ChangesRead, skip: Skip) -> Fetched {
         let node = &self.watches.node;
         let monitor = &node.shards.monitor;
         // A cached tail is skipped too: the get of a write that only this member has would wait for the member.
         if skip.applies_to(member, &monitor.ranking.read()) {
             return Fetched::Skipped;
         }
-        if let Some(excerpt) = cached {
-            return Fetched::Cached(excerpt);
+        if let Some(log_page) = cached {
+            return Fetched::Cached(log_page);
         }
         let awaited = [member];
         let call = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout()));

@@ -170,15 +170,15 @@ impl Transactions {
         if !update.is_some_and(is_contended) {
             states = self.read_until_stable(&admitted).await?;
         }
-        let mut reserved = None;
+        let mut locked = None;
         if states.is_none()
             && let Some(update) = update
         {
-            reserved = Some(self.reserve(&admitted, update).await?);
+            locked = Some(self.lock_keys(&admitted, update).await?);
             states = self.read_until_stable(&admitted).await?;
         }
-        let is_reserved = reserved.is_some() && states.is_some();
-        if let Some(has_read) = reserved
+        let is_reserved = locked.is_some() && states.is_some();
+        if let Some(has_read) = locked
             && is_reserved
         {
             let _ = has_read.send(());
@@ -202,16 +202,16 @@ impl Transactions {
 
     /// Reserves the keys for a planned transaction, in a task that also releases them. The client's time begins when
     /// the result is sent on; dropping it releases the keys at once.
-    async fn reserve(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
+    async fn lock_keys(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
         let owner = self.new_owner(admitted, update.request)?;
         let time = transaction::KeyLocks::time(update.last_try_ms);
         let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
         let credits = credits.map_err(|_| RequestError::overloaded())?;
         let (steps, deadline, attempt) = (Arc::clone(&self.steps), admitted.deadline, owner.attempt.number);
-        let reservation = transaction::KeyLocks::new(&admitted.plan, owner);
+        let locks = transaction::KeyLocks::new(&admitted.plan, owner);
         let (sender, reply) = oneshot::channel();
         actix_rt::spawn(async move {
-            hold(Shown { steps: &steps, attempt }, reservation, time, deadline, sender).await;
+            hold(Shown { steps: &steps, attempt }, locks, time, deadline, sender).await;
             drop(credits);
         });
         reply.await.unwrap_or(Err(RequestError::Restarted { node: self.steps.shards.node }))
@@ -337,13 +337,13 @@ async fn run(
 /// Takes the reservations, and releases them once the snapshot was read and the client has had its time.
 async fn hold(
     shown: Shown<'_>,
-    reservation: transaction::KeyLocks,
+    locks: transaction::KeyLocks,
     time: Duration,
     deadline: Moment,
     reader: oneshot::Sender<Result<oneshot::Sender<()>, RequestError>>,
 ) {
     let mut failure = None;
-    for step in reservation.steps() {
+    for step in locks.steps() {
         shown.note_progress();
         if let Some(Err(error)) = shown.steps.send(&[step], deadline, None).await.pop() {
             failure = Some(RequestError::TransactionAborted { cause: format!("a key was not reserved: {error}") });
@@ -364,5 +364,5 @@ async fn hold(
     let steps = shown.steps;
     drop(shown);
     // A resolver removes the reservations that remain.
-    steps.send(&reservation.releases(), steps.shards.clock.now().after(CLEANUP_TIME), None).await;
+    steps.send(&locks.releases(), steps.shards.clock.now().after(CLEANUP_TIME), None).await;
 }

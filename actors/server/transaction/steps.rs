@@ -11,7 +11,7 @@ use cartwheel::message::{Message, decode, encode};
 use cartwheel::retries::{Attempt, Exception, Idempotency, RetryPolicy, RetryRule};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::transaction::{KeyStep, Progress, Resolution};
+use cartwheel::transaction::{KeyStep, Resolution, RunningAttempts};
 use cartwheel::version::RequestId;
 
 use crate::runtime::{Locked, Reservation, SharedStats, retry_all};
@@ -26,7 +26,7 @@ pub struct Steps {
     pub shards: Arc<ShardDispatcher>,
     pub counters: Arc<SharedStats<TransactionCounters>>,
     /// The attempts that this node coordinates, on any thread.
-    pub(super) progress: Locked<Progress>,
+    pub(super) progress: Locked<RunningAttempts>,
 }
 
 /// Counts steps as in flight, also if their task is dropped.

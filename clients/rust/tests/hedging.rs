@@ -102,16 +102,16 @@ impl Nodes {
 
     /// The context of a write tells a first attempt from a repeat.
     async fn answer(&self, session: &mut Session<DuplexStream>, request: &Frame, is_sick: bool) {
-        let is_repeat = request.flags == Flags::REPEATED;
+        let is_retry = request.flags == Flags::REPEATED;
         let (is_version_1, version) = self.with(|script| (script.is_version_1, script.version));
-        let refusal = self.with(|script| script.refusal.take_if(|_| is_repeat));
+        let refusal = self.with(|script| script.refusal.take_if(|_| is_retry));
         match (request.kind, refusal) {
             (_, Some(refusal)) => session.refuse(request, &refusal).await,
             (Ping::KIND, _) if is_version_1 => session.refuse(request, &RequestError::UnknownKind { kind: 26 }).await,
             (Ping::KIND, _) => session.answer(request, &Pong { is_sick }).await,
             (Get::KIND, _) => session.answer(request, &found("value")).await,
             _ => {
-                let context = Bytes::from(if is_repeat { "repeat" } else { "first" });
+                let context = Bytes::from(if is_retry { "repeat" } else { "first" });
                 let done = PutDone { context, explain: None, found: 0, total: None, version, replies: None };
                 session.answer(request, &done).await;
             }

@@ -29,7 +29,7 @@ use crate::moved_entries::MovedEntries;
 use crate::session::Session;
 pub use position::is_indexer_position;
 use schedule::Schedule;
-use visit::{Progress, visit};
+use visit::{IndexerProgress, visit};
 
 const VISITS_AT_ONCE: usize = 4;
 const REQUESTS_MAX: usize = 1024;
@@ -86,7 +86,7 @@ async fn delete_moved_entries(session: &Session<'_>) {
 async fn run(session: &Session<'_>, clock: &dyn Clock) {
     let gateway = session.gateway;
     let mut schedule = Schedule::default();
-    let mut resting = BTreeMap::<BucketId, Progress>::new();
+    let mut resting = BTreeMap::<BucketId, IndexerProgress>::new();
     let mut visits = FuturesUnordered::new();
     let mut ring = gateway.ring();
     let mut assign_at = clock.now();

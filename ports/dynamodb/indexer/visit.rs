@@ -32,7 +32,7 @@ const STORE_INTERVAL: Duration = Duration::from_secs(5);
 const TTL_BACKFILL_MIN: Duration = Duration::from_secs(15);
 
 /// What the indexer keeps of a table between two visits.
-pub struct Progress {
+pub struct IndexerProgress {
     /// `None` until it is read from `@tables`.
     position: Option<Position>,
     /// When this node began to follow the feed, or last started over.
@@ -41,7 +41,7 @@ pub struct Progress {
     sweep_cursor: Bytes,
 }
 
-impl Default for Progress {
+impl Default for IndexerProgress {
     fn default() -> Self {
         Self { position: None, began: Instant::now(), store_at: Instant::now(), sweep_cursor: Bytes::new() }
     }
@@ -51,7 +51,7 @@ struct Visit<'a> {
     session: Session<'a>,
     bucket: &'a Bucket,
     table: &'a Table,
-    progress: &'a mut Progress,
+    progress: &'a mut IndexerProgress,
     /// The items and entries that the visit has read, and their bytes.
     records: u32,
     bytes: usize,
@@ -62,7 +62,7 @@ struct Visit<'a> {
 pub async fn visit(
     session: &Session<'_>,
     id: BucketId,
-    progress: &mut Progress,
+    progress: &mut IndexerProgress,
     sweeps: bool,
 ) -> Result<Visited, RequestError> {
     let gateway = session.gateway;

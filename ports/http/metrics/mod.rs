@@ -2,8 +2,8 @@
 
 mod buckets;
 mod counters;
+mod node_stats;
 mod page;
-mod vitals;
 
 use cartwheel::counters::SiblingCounters;
 use cartwheel::message::client::{Counters, CountersDescription, Jobs, RequestError, Status};
@@ -37,7 +37,7 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     own.status(&status);
     own.flag("ready", "1 if /health/ready answers 200.", call.gateway.check_ready().is_ok());
     own.jobs(&jobs.map(|own| Vec::from_iter(own.all().cloned())).unwrap_or_default());
-    own.vitals(&call.gateway.vitals());
+    own.node_stats(&call.gateway.node_stats());
     Ok(page.into_text())
 }
 

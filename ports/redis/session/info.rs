@@ -98,15 +98,20 @@ impl Session<'_> {
 
     /// The data is on disk, so the memory is that of the caches and the buffers.
     fn memory_fields(&self) -> String {
-        let vitals = self.shared.gateway.vitals();
-        let store = vitals.store.memtable_bytes + vitals.store.block_cache_bytes + vitals.store.table_reader_bytes;
+        let node_stats = self.shared.gateway.node_stats();
+        let store =
+            node_stats.store.memtable_bytes + node_stats.store.block_cache_bytes + node_stats.store.table_reader_bytes;
         let (scripts, script_bytes) = self.shared.scripts().size();
-        let used = store + vitals.record_cache_bytes + vitals.dedup_bytes + vitals.client_bytes + script_bytes as u64;
+        let used = store
+            + node_stats.record_cache_bytes
+            + node_stats.dedup_bytes
+            + node_stats.client_bytes
+            + script_bytes as u64;
         format!(
             "used_memory:{used} used_memory_human:{:.2}M used_memory_scripts:{script_bytes} \
              number_of_cached_scripts:{scripts} mem_clients_normal:{} maxmemory:0 maxmemory_policy:noeviction ",
             used as f64 / f64::from(1 << 20),
-            vitals.client_bytes
+            node_stats.client_bytes
         )
     }
 

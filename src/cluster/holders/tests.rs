@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::cluster::{Progress, Reports};
+use crate::cluster::{LayoutProgress, Reports};
 use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
 use crate::membership::{Life, Member, MemberState, Profile, ProfileVersion, PublishedProfile};
 use crate::node::IncarnationId;
@@ -100,7 +100,7 @@ fn a_cluster_of_release_1_0_bounds_its_fallbacks_at_the_next_commit() {
 #[test]
 fn a_change_stays_announced_until_each_list_that_gets_a_node_knows_of_it() {
     let ring = changed(&founded(40, 2), &list(41, 1, None), Phase::Announced);
-    let progress = Progress { view: ring.layout().view(), ..Progress::default() };
+    let progress = LayoutProgress { view: ring.layout().view(), ..LayoutProgress::default() };
     let known_to = |nodes: Vec<NodeId>| Reports {
         progress: nodes.into_iter().map(|node| (node, progress)).collect(),
         ..Reports::default()

@@ -106,14 +106,14 @@ fn a_level_returns_to_its_number_after_a_detour_through_fewer_replicas() {
 #[test]
 fn a_plan_needs_enough_members_in_each_zone() {
     let plan = |replication, zones: &[&str]| staged(&ring(4), replication).plan(&list(zones));
-    let shortage = |zone: &str, members, replicas, is_staged| {
+    let out_of_space = |zone: &str, members, replicas, is_staged| {
         let (zone, bucket) = (zone.to_owned(), "default".to_owned());
         Err(PlanError::TooFewMembers(TooFewMembers { zone, members, bucket, replicas, is_staged }))
     };
-    assert_eq!(plan("5", &[""; 4]), shortage("", 4, 5, true));
-    assert_eq!(plan("a=3,b=2", &["a", "a", "a", "b"]), shortage("b", 1, 2, true));
+    assert_eq!(plan("5", &[""; 4]), out_of_space("", 4, 5, true));
+    assert_eq!(plan("a=3,b=2", &["a", "a", "a", "b"]), out_of_space("b", 1, 2, true));
     let by_zone = changed(&ring(4), "a=2,b=2", &["a", "a", "b", "b"]);
-    assert_eq!(by_zone.plan(&list(&["a", "a", "a", "b"])), shortage("b", 1, 2, false));
+    assert_eq!(by_zone.plan(&list(&["a", "a", "a", "b"])), out_of_space("b", 1, 2, false));
     assert!(plan("5", &[""; 4]).unwrap_err().to_string().ends_with("with `cluster clear`"));
 }
 

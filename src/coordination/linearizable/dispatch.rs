@@ -149,8 +149,8 @@ impl<C> Proposer<'_, C> {
     }
 
     /// Validates a request before it has any effect, and sets `request.operation`. A write also gets a timestamp if it
-    /// has none. `is_repeat` says that an earlier attempt of the write may have been applied.
-    fn admit(&self, request: &mut Request<C>, is_repeat: bool, voters: &Voters) -> Result<(), RequestError> {
+    /// has none. `is_retry` says that an earlier attempt of the write may have been applied.
+    fn admit(&self, request: &mut Request<C>, is_retry: bool, voters: &Voters) -> Result<(), RequestError> {
         if self.machine.awaits_seed {
             return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
         }
@@ -158,7 +158,7 @@ impl<C> Proposer<'_, C> {
         let table = if target.bucket.table.is_some() { Some(self.table(target)?) } else { None };
         let redis = self.machine.ports.redis.as_ref();
         let operation = operation_of(message, target, &self.machine.secret, redis, table.as_ref())?;
-        let is_repeat = is_repeat || operation.is_repeat;
+        let is_retry = is_retry || operation.is_retry;
         let quorum = target.quorum(&options(message))?;
         if !operation.is_write() {
             request.operation = operation;
@@ -177,20 +177,20 @@ impl<C> Proposer<'_, C> {
             Some(issued) => issued.stamp,
             // A key remembers only its recent writes. Without the first attempt's timestamp, there is no way to tell
             // whether that attempt was never applied, or was applied and forgotten.
-            None if is_repeat => return Err(RequestError::RetryTooLate),
+            None if is_retry => return Err(RequestError::RetryTooLate),
             None => Stamp::next(time, Stamp::ZERO),
         };
         // Put the timestamp into the message, so that the write keeps it when forwarded.
         let new_context = None;
         message.issue(Issued { stamp, is_final: false }, new_context);
         if failpoints::is_planted(PlantedBug::ApplyOldWrites) {
-            request.operation = Operation { stamp, is_repeat, ..operation };
+            request.operation = Operation { stamp, is_retry, ..operation };
             return Ok(());
         }
         match self.machine.check_stamp(stamp, target.bucket.id, self.now, time) {
             // The timestamp is in the future. `WrongStamp` would make the client choose a new one, but deduplication
             // needs the same timestamp in all attempts.
-            Err(RequestError::WrongStamp { offset_ms: 1.., .. }) if is_repeat => {
+            Err(RequestError::WrongStamp { offset_ms: 1.., .. }) if is_retry => {
                 return Err(RequestError::RetryTooLate);
             }
             checked => checked?,
@@ -200,7 +200,7 @@ impl<C> Proposer<'_, C> {
         let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
         let time_left = self.machine.options.attempt_age_max.saturating_sub(age);
         request.deadline = request.deadline.min(self.now.after(time_left));
-        request.operation = Operation { stamp, is_repeat, ..operation };
+        request.operation = Operation { stamp, is_retry, ..operation };
         Ok(())
     }
 
@@ -254,7 +254,7 @@ impl<C> Proposer<'_, C> {
             return self.retry(request);
         }
         let remaining_ms = u32::try_from(request.deadline.since(self.now).as_millis()).unwrap_or(u32::MAX).max(1);
-        let repeated = request.operation.is_repeat;
+        let repeated = request.operation.is_retry;
         let task = Task::Forward { to, len, sent: self.now, request: Some(request) };
         let operation = self.state().tasks.insert_with(|_| task);
         let item = ForwardItem { operation, kind: encoded.kind, remaining_ms, repeated, body: encoded.body, relayed };

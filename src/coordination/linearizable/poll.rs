@@ -15,7 +15,7 @@ use bytes::Bytes;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest};
 use crate::quorum::Places;
-use crate::register::{Ballot, Round, Standing, Voters};
+use crate::register::{Ballot, RecoveryState, Round, Voters};
 use crate::replica::ReplicaError;
 use crate::ring::Target;
 use crate::time::{Moment, WallTime};
@@ -113,8 +113,8 @@ impl Poll {
             AcceptorReply::Failed(error) if error == ReplicaError::bucket_closed() => self.closed.insert(place),
             AcceptorReply::Failed(_) => {}
             AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
-            AcceptorReply::Granted(standing, _) => self.agree(place, standing),
-            AcceptorReply::Holds { standing, ballot, is_vote, record, time } => {
+            AcceptorReply::Granted(recovery_state, _) => self.agree(place, recovery_state),
+            AcceptorReply::Holds { recovery_state, ballot, is_vote, record, time } => {
                 self.time = self.time.max(time);
                 // A read needs a quorum of votes for one ballot, so a higher ballot restarts the count. A pull only
                 // looks for the newest record, so replies with any ballot count.
@@ -129,27 +129,27 @@ impl Poll {
                 if ballot == self.newest && !record.is_empty() {
                     self.record = record;
                 }
-                if standing == Standing::Lost {
+                if recovery_state == RecoveryState::Lost {
                     self.lost.insert(place);
                 }
                 // A record that an owner got by repair, not by an Accept, does not count as a vote. If no reply has a
                 // record (`Ballot::NONE`), the owners agree that the key is absent.
                 let votes_for_newest = ballot == self.newest && (is_vote || ballot == Ballot::NONE);
                 if votes_for_newest || !needs_votes {
-                    self.agree(place, standing);
+                    self.agree(place, recovery_state);
                 }
             }
         }
         self.replied.insert(place);
     }
 
-    /// Counts the owner at `place` towards the quorum, unless its store has lost its data. `standing` is the recovery
+    /// Counts the owner at `place` towards the quorum, unless its store has lost its data. `recovery_state` is the recovery
     /// state that the store has reported.
-    fn agree(&mut self, place: usize, standing: Standing) {
-        if standing != Standing::Lost {
+    fn agree(&mut self, place: usize, recovery_state: RecoveryState) {
+        if recovery_state != RecoveryState::Lost {
             self.agreeing.insert(place);
         }
-        if standing == Standing::Recovered {
+        if recovery_state == RecoveryState::Recovered {
             self.recovered.insert(place);
         }
     }
@@ -228,15 +228,15 @@ mod tests {
     fn decision_with(third: AcceptorReply) -> Option<Decision> {
         let mut poll = poll();
         poll.wanted = Some(Ballot(7));
-        poll.count(0, holds(Standing::Recovered, 7, true));
-        poll.count(1, holds(Standing::Unrecovered, 7, true));
+        poll.count(0, holds(RecoveryState::Recovered, 7, true));
+        poll.count(1, holds(RecoveryState::Unrecovered, 7, true));
         poll.count(2, third);
         poll.decision(Places::default())
     }
 
-    fn holds(standing: Standing, ballot: u64, is_vote: bool) -> AcceptorReply {
+    fn holds(recovery_state: RecoveryState, ballot: u64, is_vote: bool) -> AcceptorReply {
         AcceptorReply::Holds {
-            standing,
+            recovery_state,
             ballot: Ballot(ballot),
             is_vote,
             record: Bytes::new(),
@@ -263,8 +263,8 @@ mod tests {
     #[test]
     fn the_vote_of_an_unrecovered_store_counts_unless_an_owner_with_its_data_dissents() {
         assert_eq!(decision_with(AcceptorReply::Failed(ReplicaError::Unreachable)), Some(Decision::Quorum));
-        assert_eq!(decision_with(holds(Standing::Lost, 0, false)), Some(Decision::Quorum));
-        assert_eq!(decision_with(holds(Standing::Recovered, 0, false)), Some(Decision::NoQuorum));
-        assert_eq!(decision_with(holds(Standing::Recovered, 7, false)), Some(Decision::NoQuorum));
+        assert_eq!(decision_with(holds(RecoveryState::Lost, 0, false)), Some(Decision::Quorum));
+        assert_eq!(decision_with(holds(RecoveryState::Recovered, 0, false)), Some(Decision::NoQuorum));
+        assert_eq!(decision_with(holds(RecoveryState::Recovered, 7, false)), Some(Decision::NoQuorum));
     }
 }

@@ -30,7 +30,7 @@ use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use super::table::retry_window_ms;
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::{Rank, Ranking, Sickness};
+use crate::failure::{Rank, Sickness};
 use crate::limits::TRANSACTION_OUTCOME_KEPT;
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
@@ -39,7 +39,7 @@ use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
 use crate::store::DiskUsage;
 use crate::time::WallTime;
-use crate::usage::Shortage;
+use crate::usage::OutOfSpace;
 use crate::version::Record;
 
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
@@ -233,7 +233,7 @@ impl<C> Proposer<'_, C> {
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
             dedup: DedupPolicy::of_keys(self.machine.options.attempt_age_max.as_millis() as u64),
-            shortage: self.shortage(&target, &voters),
+            out_of_space: self.out_of_space(&target, &voters),
             table: None,
         };
         if target.bucket.holds_transactions() {
@@ -256,14 +256,14 @@ impl<C> Proposer<'_, C> {
 
     /// The reason why a batch must refuse writes that grow the value: a full disk or an exceeded quota. `None` if there
     /// is room.
-    fn shortage(&mut self, target: &Target, voters: &Voters) -> Option<Shortage> {
+    fn out_of_space(&mut self, target: &Target, voters: &Voters) -> Option<OutOfSpace> {
         let now = self.now;
         // The local disk may be the full one: a node with a full disk still proposes if no other owner can.
         if let Some(&RequestError::DiskFull { node, free_bytes, reserve_bytes }) = self.round(target).unfit_cause(now) {
-            return Some(Shortage::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
+            return Some(OutOfSpace::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
         }
         let allows_fallbacks = false;
-        self.machine.shortage(target, voters.required, allows_fallbacks)
+        self.machine.out_of_space(target, voters.required, allows_fallbacks)
     }
 
     /// Ends the batch of a key, and proposes the requests that have queued behind it.
@@ -451,7 +451,7 @@ impl<C> Proposer<'_, C> {
             // The write's timestamp is too old for deduplication. But this is the first attempt, and a client that
             // still waits for this reply has sent no retry with an effect, so nothing has been applied. `WrongStamp` tells
             // the client to resend with a new timestamp.
-            Err(RequestError::RetryTooLate) if !request.operation.is_repeat => {
+            Err(RequestError::RetryTooLate) if !request.operation.is_retry => {
                 let time_ms = self.cluster_time().0;
                 let age_ms = time_ms.saturating_sub(request.operation.stamp.time().0).max(1);
                 Err(RequestError::WrongStamp { offset_ms: -age_ms.cast_signed(), time_ms })

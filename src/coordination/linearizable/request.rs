@@ -57,7 +57,7 @@ impl<C> Request<C> {
     /// deduplicated. A get is never in doubt.
     pub(super) fn mark_in_doubt(&mut self) {
         self.is_in_doubt = self.operation.is_write();
-        self.operation.is_repeat = self.is_in_doubt;
+        self.operation.is_retry = self.is_in_doubt;
     }
 
     pub(super) fn was_refused_by(&self, owner: NodeId) -> bool {
@@ -195,7 +195,7 @@ pub(super) fn operation_of(
             let table = table.ok_or_else(|| not_a_table(bucket))?;
             let change =
                 table.write(write.clone(), if *is_retry { table.retry() } else { WriteUse::Write }, *request)?;
-            Ok(Operation { change, request: *request, is_repeat: *is_retry, ..Operation::get() })
+            Ok(Operation { change, request: *request, is_retry: *is_retry, ..Operation::get() })
         }
         _ if bucket.holds_transactions() => Err(written_only_by_nodes(bucket)),
         KeyRequest::Delete(delete) => {
@@ -254,7 +254,7 @@ fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result
             (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard)
         }
         Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
-        Step::Reserve(owner) => (TransactionChange::Reserve(owner), Guard::Always),
+        Step::Reserve(owner) => (TransactionChange::Lock(owner), Guard::Always),
         Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
     };
     Ok(Operation { change: Change::Transaction(Arc::new(change)), guard, ..Operation::get() })

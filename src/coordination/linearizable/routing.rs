@@ -89,7 +89,7 @@ impl<C> Coordinator<C> {
         // The write has waited for a stall, and a second link to the proposer has just stalled. A third may follow.
         let is_new_stall =
             self.peers.is_linked(proposer) && !self.peers.detector.ranking.slow_since.contains_key(&proposer);
-        if is_new_stall && request.forwarded_by.is_some() && request.operation.is_repeat {
+        if is_new_stall && request.forwarded_by.is_some() && request.operation.is_retry {
             return None;
         }
         for place in voters.proposers.iter() {

@@ -163,7 +163,7 @@ impl<C> Batch<C> {
     /// disk space still stores a write-back, so that earlier writes can be completed and read.
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
-        if operations.any(|operation| operation.is_write() && !operation.is_repeat && !operation.is_bookkeeping()) {
+        if operations.any(|operation| operation.is_write() && !operation.is_retry && !operation.is_bookkeeping()) {
             AcceptReason::Write
         } else {
             AcceptReason::WriteBack

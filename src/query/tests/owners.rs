@@ -15,7 +15,7 @@ use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
 use crate::message::transaction::KeyAddress;
 use crate::node::NodeId;
 use crate::query::{Found, QueryPage, QueryRound};
-use crate::register::{Ballot, Standing};
+use crate::register::{Ballot, RecoveryState};
 use crate::ring::Ring;
 use crate::transaction::tests::registers::{ORIGIN, Registers};
 use crate::version::{
@@ -138,7 +138,7 @@ impl Owners {
         let is_whole = entries.len() <= request.limit as usize;
         entries.truncate(request.limit as usize);
         let view = self.ring.layout().view();
-        ReplicaQueried { view, standing: Standing::Recovered, clock: self.clock.clone(), entries, is_whole }
+        ReplicaQueried { view, recovery_state: RecoveryState::Recovered, clock: self.clock.clone(), entries, is_whole }
     }
 
     pub(super) fn first_round(&self, query: Query) -> QueryRound {

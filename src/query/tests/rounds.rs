@@ -7,7 +7,7 @@ use crate::message::client::{Query, RequestError};
 use crate::message::query::{ReplicaQueried, ReplicaQuery};
 use crate::node::NodeId;
 use crate::query::QueryRound;
-use crate::register::Standing;
+use crate::register::RecoveryState;
 use crate::version::ConflictRule;
 
 /// The node of each request, and whether it is asked for the values.
@@ -66,7 +66,7 @@ fn an_unrecovered_store_counts_only_if_the_remaining_owner_is_down() {
     for is_down in [false, true] {
         let owners = Owners::new(ConflictRule::Linearizable);
         let (mut round, reply) = awaiting_node_2(&owners);
-        round.answered(NodeId(2), ReplicaQueried { standing: Standing::Unrecovered, ..reply });
+        round.answered(NodeId(2), ReplicaQueried { recovery_state: RecoveryState::Unrecovered, ..reply });
         assert_eq!(asked(&round.requests(&avoiding(3), false)), [(3, true)]);
         assert!(owners.decide(&mut round).is_none());
         if is_down {

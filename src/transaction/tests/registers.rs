@@ -76,7 +76,7 @@ impl Registers {
             }
             Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
             Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
-            Step::Reserve(owner) => (TransactionChange::Reserve(owner), Guard::Always),
+            Step::Reserve(owner) => (TransactionChange::Lock(owner), Guard::Always),
         };
         let operation = self.operation(Change::Transaction(Arc::new(change)), guard);
         match *self.run(key, operation)?.payload.unwrap() {
@@ -98,7 +98,7 @@ impl Registers {
 
     fn operation(&self, change: Change, guard: Guard) -> Operation {
         let request = RequestId::new(u128::from(self.operations) + 1);
-        Operation { change, guard, request, stamp: Stamp::next(self.now(), Stamp::ZERO), is_repeat: false }
+        Operation { change, guard, request, stamp: Stamp::next(self.now(), Stamp::ZERO), is_retry: false }
     }
 
     /// Applies a batch of one operation, from record to record as an acceptor does.
@@ -131,7 +131,7 @@ impl Registers {
             skew_ms: 0,
             attempt_age_ms: 60_000,
             dedup: DedupPolicy::of_keys(60_000),
-            shortage: None,
+            out_of_space: None,
             table: None,
         }
     }

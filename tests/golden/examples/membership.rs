@@ -1,6 +1,6 @@
 //! What nodes tell each other of the members.
 
-use cartwheel::cluster::Progress;
+use cartwheel::cluster::LayoutProgress;
 use cartwheel::layout::{Phase, View};
 use cartwheel::membership::{
     Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
@@ -47,7 +47,7 @@ fn published() -> PublishedProfile {
         own_bridge: true,
         zone: "rack-1".to_owned(),
         capacity: 1,
-        progress: Progress {
+        progress: LayoutProgress {
             view: View { epoch: 2, phase: Phase::Copying },
             copied: 1,
             confirmed: 1,

@@ -9,7 +9,7 @@ use cartwheel::message::client::{
     BucketCreate, BucketDescription, Got, Queried, QueriedItem, Query, RequestError, Sibling,
 };
 use cartwheel::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
-use cartwheel::register::{Stage, Standing};
+use cartwheel::register::{RecoveryState, Stage};
 use cartwheel::version::{Dot, Origin};
 
 use super::{Example, reply, request};
@@ -74,7 +74,7 @@ fn of_nodes() -> Vec<Example> {
     clock.cover(Dot { origin: Origin(7), counter: 9 });
     let queried = ReplicaQueried {
         view: View { epoch: 1, phase: Phase::Stable },
-        standing: Standing::Recovered,
+        recovery_state: RecoveryState::Recovered,
         clock,
         entries: vec![
             QueryEntry { key: "alice/order-3".into(), state: Some(4), record: "record".into() },

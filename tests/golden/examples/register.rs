@@ -10,7 +10,7 @@ use cartwheel::message::register::{
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
-use cartwheel::register::{Ballot, Round, Stage, Standing};
+use cartwheel::register::{Ballot, RecoveryState, Round, Stage};
 use cartwheel::replica::ReplicaError;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
@@ -98,10 +98,10 @@ fn requests() -> [AcceptorRequest; 8] {
 
 fn replies() -> [AcceptorReply; 5] {
     [
-        AcceptorReply::Granted(Standing::Recovered, Round(9)),
-        AcceptorReply::Granted(Standing::Lost, Round(9)),
+        AcceptorReply::Granted(RecoveryState::Recovered, Round(9)),
+        AcceptorReply::Granted(RecoveryState::Lost, Round(9)),
         AcceptorReply::Holds {
-            standing: Standing::Unrecovered,
+            recovery_state: RecoveryState::Unrecovered,
             ballot: Ballot(4),
             is_vote: true,
             record: "record".into(),

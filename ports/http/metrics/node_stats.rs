@@ -4,7 +4,7 @@ use cartwheel::failure::Sickness;
 use cartwheel::layout::Phase;
 use cartwheel::message::client::{JobDescription, JobState, StatusDescription};
 use cartwheel::store::{CommitStats, StoreStats};
-use cartwheel_actors::Vitals;
+use cartwheel_actors::NodeStats;
 use prometheus_client::metrics::MetricType::{Counter, Gauge, Histogram};
 
 use super::page::{NodePage, Value};
@@ -53,39 +53,39 @@ impl NodePage<'_> {
         });
     }
 
-    pub fn vitals(&mut self, vitals: &Vitals) {
-        let Vitals { view, store, .. } = vitals;
+    pub fn node_stats(&mut self, node_stats: &NodeStats) {
+        let NodeStats { view, store, .. } = node_stats;
         self.gauge("layout_epoch", "The epoch of the node's layout.", view.epoch as f64);
         self.flag("layout_changing", "1 while a layout change is in progress.", view.phase != Phase::Stable);
         self.flag(
             "restoring",
             "1 while a restore is unfinished, and requests for data are refused.",
-            vitals.is_restoring,
+            node_stats.is_restoring,
         );
         let help = "When the last complete backup of the cluster has ended; zero before the first.";
-        self.gauge("last_backup_timestamp_seconds", help, vitals.last_backup_ms as f64 / 1000.0);
+        self.gauge("last_backup_timestamp_seconds", help, node_stats.last_backup_ms as f64 / 1000.0);
         let help = "Anti-entropy has proven that the node has every write that the other owners had this long ago.";
-        self.gauge("repair_proof_age_seconds", help, vitals.proof_age.as_secs_f64());
+        self.gauge("repair_proof_age_seconds", help, node_stats.proof_age.as_secs_f64());
         let parts = [
             ("memtables", store.memtable_bytes),
             ("block_cache", store.block_cache_bytes),
             ("table_readers", store.table_reader_bytes),
-            ("record_cache", vitals.record_cache_bytes),
-            ("dedup", vitals.dedup_bytes),
-            ("clients", vitals.client_bytes),
+            ("record_cache", node_stats.record_cache_bytes),
+            ("dedup", node_stats.dedup_bytes),
+            ("clients", node_stats.client_bytes),
         ];
         self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));
         for (name, help, counts, usual) in [
             (
                 "redis_refused_commands",
                 "Redis commands that are unknown or not supported as sent, by name.",
-                &vitals.refused_commands,
+                &node_stats.refused_commands,
                 "other",
             ),
             (
                 "redis_non_atomic_commands",
                 "Redis commands that were too large for a transaction, and have run key by key, by name.",
-                &vitals.non_atomic_commands,
+                &node_stats.non_atomic_commands,
                 "exec",
             ),
         ] {
@@ -96,13 +96,13 @@ impl NodePage<'_> {
             self.add(name, help, Counter, samples);
         }
         let help = "Redis collections that have 80 % of their limit or more, and were written through this node.";
-        self.gauge("redis_large_collections", help, vitals.large_collections as f64);
-        self.tables(vitals);
+        self.gauge("redis_large_collections", help, node_stats.large_collections as f64);
+        self.tables(node_stats);
         self.store(store);
-        self.security(vitals);
+        self.security(node_stats);
     }
 
-    fn tables(&mut self, Vitals { tables, .. }: &Vitals) {
+    fn tables(&mut self, NodeStats { tables, .. }: &NodeStats) {
         let mut requests = tables.requests.clone();
         // A sum over the metric is then zero, and not missing.
         requests.entry(("GetItem", "none")).or_default();
@@ -114,7 +114,7 @@ impl NodePage<'_> {
         self.gauge("dynamodb_index_lag_seconds", help, tables.index_lag_ms as f64 / 1000.0);
     }
 
-    fn security(&mut self, Vitals { auth, tls, .. }: &Vitals) {
+    fn security(&mut self, NodeStats { auth, tls, .. }: &NodeStats) {
         self.counter(
             "failed_logins",
             "Logins with a wrong password, or a certificate of no user.",

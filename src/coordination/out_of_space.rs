@@ -8,13 +8,13 @@ use super::machine::Coordinator;
 use crate::node::NodeId;
 use crate::ring::Target;
 use crate::store::{DiskPressure, DiskUsage};
-use crate::usage::Shortage;
+use crate::usage::OutOfSpace;
 
 impl<C> Coordinator<C> {
     /// The shortage for a write that needs `required` replicas, which may be fallbacks or not.
-    pub(super) fn shortage(&self, target: &Target, required: u8, allows_fallbacks: bool) -> Option<Shortage> {
+    pub(super) fn out_of_space(&self, target: &Target, required: u8, allows_fallbacks: bool) -> Option<OutOfSpace> {
         if let Some((node, disk)) = self.full_disk_in_quorum(target, required, allows_fallbacks) {
-            return Some(Shortage::Disk(node, disk));
+            return Some(OutOfSpace::Disk(node, disk));
         }
         let bucket = &target.bucket;
         if bucket.quota_bytes == 0 {
@@ -24,7 +24,7 @@ impl<C> Coordinator<C> {
         if !bucket.is_over_quota(bytes) {
             return None;
         }
-        Some(Shortage::Quota { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes })
+        Some(OutOfSpace::Quota { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes })
     }
 
     /// The fullest disk in the quorum with the most room, if that disk is full.

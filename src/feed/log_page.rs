@@ -12,14 +12,14 @@ use crate::version::FeedDot;
 
 /// The part of one member's change log that follows a cursor.
 #[derive(Clone, Debug)]
-pub struct Excerpt {
+pub struct LogPage {
     /// The member's reply, without its blocks.
     pub(super) reply: Changes,
     /// The entries of the watched keys after the cursor, in the order of their positions.
     pub(super) entries: Vec<Entry>,
 }
 
-impl Excerpt {
+impl LogPage {
     /// Decodes a member's reply, and keeps the entries of watched keys that the cursor has not read. Fails with
     /// `StaleCursor` if the member has trimmed entries that the watch still needs.
     pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
@@ -126,7 +126,7 @@ mod tests {
             is_whole: true,
             known: Vec::new(),
         };
-        Excerpt::of(reply, &scope, &cursor).is_ok()
+        LogPage::of(reply, &scope, &cursor).is_ok()
     }
 
     #[test]
