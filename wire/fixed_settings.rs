@@ -9,7 +9,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_value, encode};
 use crate::node::NodeId;
 use crate::version::SecretDigest;
 
@@ -41,7 +41,7 @@ impl FixedSettings {
 
     /// Decodes stored settings.
     pub fn decode(stored: &[u8]) -> Result<Self, DecodeError> {
-        decode(Kind(0), stored)
+        decode_value(stored)
     }
 
     /// Whether the node accepts the contexts that this secret has signed.

@@ -158,14 +158,14 @@ pub struct KeyspaceReplication {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{Kind, decode, encode};
+    use crate::message::{decode_value, encode};
 
     #[test]
     fn a_replication_is_parsed_as_it_is_shown() {
         for (text, n) in [("3", 3), ("dc1=3", 3), ("dc1=3,dc2=2", 5)] {
             let replication: Replication = text.parse().unwrap();
             assert_eq!((replication.to_string().as_str(), replication.n()), (text, n));
-            assert_eq!(decode(Kind(0), &encode(&replication)), Ok(replication));
+            assert_eq!(decode_value(&encode(&replication)), Ok(replication));
         }
     }
 

@@ -260,7 +260,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::message::{Kind, decode, encode};
+    use crate::message::{decode_value, encode};
 
     #[test]
     fn numbers_and_names_are_written_alike() {
@@ -274,7 +274,7 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(kind));
             assert_eq!(kind.to_string(), text);
-            assert_eq!(decode(Kind(0), &encode(&kind)), Ok(kind));
+            assert_eq!(decode_value(&encode(&kind)), Ok(kind));
         }
         for text in ["0", "16", "-1", "Local", "most", ""] {
             assert_eq!(text.parse::<QuorumKind>(), Err(NoQuorumKind), "{text}");
@@ -287,14 +287,14 @@ mod tests {
     fn a_numeric_consistency_level_is_encoded_in_one_byte() {
         assert_eq!(&encode(&QuorumKind::Count(2))[..], [2]);
         assert_eq!(size_of::<QuorumKind>(), 2);
-        assert!(decode::<QuorumKind>(Kind(0), &encode(&"most")).is_err());
-        assert!(decode::<QuorumKind>(Kind(0), &encode(&300)).is_err());
+        assert!(decode_value::<QuorumKind>(&encode(&"most")).is_err());
+        assert!(decode_value::<QuorumKind>(&encode(&300)).is_err());
     }
 
     #[test]
     fn signed_numbers_are_read_too() {
         // The format's signed integer of one byte.
-        let signed = |count: u8| decode::<QuorumKind>(Kind(0), &Bytes::from(vec![0xd0, count]));
+        let signed = |count: u8| decode_value::<QuorumKind>(&Bytes::from(vec![0xd0, count]));
         assert_eq!(signed(2), Ok(QuorumKind::Count(2)));
         assert!(signed(0xff).is_err(), "-1");
     }

@@ -72,7 +72,7 @@ impl Bucket {
     /// The time by which a reader of stored records judges their expiries. No item of a table has expired by it: only
     /// the item's proposer can tell whether the table's time to live still applies.
     pub fn time_of_expiry(&self, now: WallTime) -> WallTime {
-        if self.table.is_some() { WallTime(1) } else { now }
+        if self.table.is_some() { WallTime::BEFORE_ALL_EXPIRIES } else { now }
     }
 
     /// What the policy of a table lacks, if anything.

@@ -42,6 +42,9 @@ pub struct WallTime(pub u64);
 impl WallTime {
     /// The time of a node that never had a verified one. No value has expired at this time.
     pub const UNKNOWN: Self = Self(0);
+
+    /// A known time at which no value has expired.
+    pub const BEFORE_ALL_EXPIRIES: Self = Self(1);
 }
 
 #[cfg(test)]

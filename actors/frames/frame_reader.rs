@@ -348,7 +348,7 @@ mod tests {
         while !whole.is_empty() {
             let body = whole.split_to(whole.len().min(READ_LEN)).freeze();
             let flags = if whole.is_empty() { Flags::LAST_CHUNK } else { Flags::CHUNK };
-            let chunk = Frame { kind: Kind(0), flags, call: 1, remaining_ms: 0, body };
+            let chunk = Frame { kind: Kind::NONE, flags, call: 1, remaining_ms: 0, body };
             chunk.encode(&mut chunks);
         }
         let mut reader = FrameReader::from_node(&b""[..], 2 * READ_LEN as u32);

@@ -18,7 +18,7 @@ use super::input_buffer::KEPT_BUFFER_LEN;
 use crate::runtime::{Account, Reservation};
 
 /// The kind of a chunk.
-pub const CHUNK_KIND: Kind = Kind(0);
+pub const CHUNK_KIND: Kind = Kind::NONE;
 
 /// Outgoing frames of one connection, and the requests in flight on it.
 #[derive(Debug)]

@@ -41,7 +41,7 @@ pub fn bad_frame(error: &ReadError) -> RequestError {
 
 /// The last frame of a connection: an error that is not the reply to any request.
 pub fn last_frame(error: RequestError) -> Frame {
-    reply_frame(Kind(0), 0, Err(error))
+    reply_frame(Kind::NONE, 0, Err(error))
 }
 
 /// Writes a last frame and waits until the client has closed as well: if the node closed first, a client

@@ -45,7 +45,7 @@ impl Protocol {
             Self::Native => {
                 let body = encode(&RequestError::BadFrame { cause });
                 let mut bytes = BytesMut::new();
-                Frame { kind: Kind(0), flags: Flags::ERROR, call: 0, remaining_ms: 0, body }.encode(&mut bytes);
+                Frame { kind: Kind::NONE, flags: Flags::ERROR, call: 0, remaining_ms: 0, body }.encode(&mut bytes);
                 bytes.freeze()
             }
             Self::Http => {

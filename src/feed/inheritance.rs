@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::log::ChangeLog;
 use crate::message::feed::KnownEnd;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_value, encode};
 use crate::store::{Batch, Family};
 use crate::version::LogId;
 
@@ -33,7 +33,7 @@ impl InheritedEnds {
     /// Decodes the value that is stored under [`Self::KEY`].
     pub fn parse(stored: &Bytes) -> Result<Self, DecodeError> {
         // The message kind only labels a decoding error. A stored value has no kind, so zero stands in.
-        let ends: Vec<KnownEnd> = decode(Kind(0), stored)?;
+        let ends: Vec<KnownEnd> = decode_value(stored)?;
         Ok(Self(ends.into_iter().map(|end| (end.id, end)).collect()))
     }
 

@@ -19,7 +19,7 @@ use super::{SliceClock, SliceClocks};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::{PartitionId, shard_of};
 use crate::keyspace::Keyspace;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_value, encode};
 use crate::node::ShardId;
 use crate::store::{Batch, Family, SliceId};
 use crate::util::UnorderedMap;
@@ -81,7 +81,7 @@ impl Clocks {
         for (key, value) in entries {
             match ClockKey::parse(key) {
                 Some(ClockKey::Slice(slice)) => {
-                    self.slices.insert(slice, decode(Kind(0), value)?);
+                    self.slices.insert(slice, decode_value(value)?);
                 }
                 Some(ClockKey::Own(shard, shards, origin)) => {
                     let counter = value[..].try_into().map_or(0, u64::from_be_bytes);

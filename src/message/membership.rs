@@ -45,13 +45,13 @@ mod compact {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::MemberVersions;
-    use crate::message::{Kind, decode, encode};
+    use crate::message::{decode_value, encode};
 
     pub fn serialize<S: Serializer>(digest: &[MemberVersions], serializer: S) -> Result<S::Ok, S::Error> {
         encode(&digest).serialize(serializer)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<MemberVersions>, D::Error> {
-        decode(Kind(0), &Bytes::deserialize(deserializer)?).map_err(Error::custom)
+        decode_value(&Bytes::deserialize(deserializer)?).map_err(Error::custom)
     }
 }

@@ -30,7 +30,7 @@ use crate::layout::{Epoch, LayoutNews, LayoutState};
 
 pub use cartwheel_wire::message::{
     Access, DecodeError, Encoding, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client, decode,
-    decode_exact, decode_stored, encode, encode_as, encode_stored, frame, hello, messagepack,
+    decode_exact, decode_stored, decode_value, encode, encode_as, encode_stored, frame, hello, messagepack,
 };
 
 macro_rules! bind_for_nodes {

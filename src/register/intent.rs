@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::message::client::{ItemResult, Sibling};
 use crate::message::transaction::{AttemptId, Decision, IntentOwner, KeyAddress, StepReply, TransactionRecord};
-use crate::message::{Kind, decode, encode};
+use crate::message::{decode_value, encode};
 use crate::version::Record;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ impl UnresolvedWrite {
 
 impl Intent {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        decode(Kind(0), bytes).ok()
+        decode_value(bytes).ok()
     }
 
     pub(super) fn encode(&self) -> Bytes {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::message::{Kind, decode};
+use crate::message::decode_value;
 
 /// What the proposer tells the node of the client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,6 @@ pub struct EntryChanges {
 
 impl ItemReply {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        decode(Kind(0), bytes).ok()
+        decode_value(bytes).ok()
     }
 }

@@ -16,7 +16,7 @@ use super::fence::{FencePurpose, Fenced};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::keyspace::Keyspace;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_value, encode};
 use crate::node::NodeId;
 use crate::store::{Batch, Family, SliceId, StoredKey};
 use crate::time::Moment;
@@ -106,7 +106,7 @@ impl Promises {
         for (key, value) in entries {
             if let Some(&[high, low, n]) = key.strip_prefix(KEY) {
                 let partition = PartitionId(u16::from_be_bytes([high, low]));
-                promises.slice(SliceId { partition, keyspace: Keyspace(n) }).promise = decode(Kind(0), value)?;
+                promises.slice(SliceId { partition, keyspace: Keyspace(n) }).promise = decode_value(value)?;
             }
         }
         Ok(promises)

@@ -7,12 +7,12 @@
 //! ```
 
 use crate::failpoints::{self, PlantedBug};
+use crate::message::decode_value;
 use crate::message::transaction::{AttemptId, Decision, RecordStep, TransactionRecord};
-use crate::message::{Kind, decode};
 
 impl TransactionRecord {
     pub fn decode(value: &[u8]) -> Option<Self> {
-        decode(Kind(0), value).ok()
+        decode_value(value).ok()
     }
 
     /// Whether no intent depends on the record, which then only keeps the outcome for retries.

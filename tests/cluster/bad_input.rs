@@ -64,7 +64,7 @@ fn a_reply_frame_from_a_client_closes_its_connection_after_pending_replies() {
         assert_eq!((first.call, first.flags), (7, Flags::REPLY));
         assert_eq!(first.epoch(), 1);
         let last = raw.answer().await.expect("a farewell");
-        assert_eq!((last.kind, last.call), (Kind(0), 0));
+        assert_eq!((last.kind, last.call), (Kind::NONE, 0));
         let error: RequestError = decode(last.kind, &last.body).unwrap();
         assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
         assert!(error.to_string().contains("call 8"), "{error}");

@@ -50,7 +50,7 @@ fn a_new_client_replaces_the_connection_that_was_idle_the_longest() {
             raw.assert_alive().await;
             new.push(raw);
             let answer = idle.remove(1).answer().await.expect("a last word");
-            assert_eq!((answer.kind, answer.call), (Kind(0), 0));
+            assert_eq!((answer.kind, answer.call), (Kind::NONE, 0));
             assert_eq!(decode(answer.kind, &answer.body), Ok(FULL));
         }
         idle[0].assert_alive().await;

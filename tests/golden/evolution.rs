@@ -6,7 +6,7 @@ use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::message::{Encoding, Path};
-use cartwheel::message::{Kind, decode};
+use cartwheel::message::{Kind, decode_value};
 use rmpv::Value;
 
 use crate::examples::{self, Example, Part};
@@ -100,7 +100,7 @@ fn an_optional_field_at_the_end_may_be_left_out() {
 fn an_unknown_error_keeps_its_kind_and_its_message() {
     let detail = Value::Map(vec![("QuotaSpent".into(), vec![Value::from(7)].into())]);
     let body = encoded(&vec!["Retry".into(), "the quota is spent".into(), detail].into());
-    let error: RequestError = decode(Kind(0), &body).unwrap();
+    let error: RequestError = decode_value(&body).unwrap();
     assert_eq!((error.kind(), error.to_string()), (ErrorKind::Retry, "the quota is spent".to_owned()));
 }
 
@@ -114,6 +114,6 @@ fn the_newest_common_version_is_chosen() {
 #[test]
 fn a_huge_list_of_elements_is_refused_while_it_is_decoded() {
     let body = encoded(&Value::Map(vec![("Add".into(), vec![Value::from(""); 100_000].into())]));
-    let error = decode::<cartwheel::message::client::Operation>(Kind(0), &body).unwrap_err();
+    let error = decode_value::<cartwheel::message::client::Operation>(&body).unwrap_err();
     assert!(error.cause.contains("split the request"), "{error}");
 }

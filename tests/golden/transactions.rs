@@ -13,7 +13,7 @@ use cartwheel::message::transaction::{
     AddressedStep, AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply,
     TransactionRecord,
 };
-use cartwheel::message::{Kind, decode, encode};
+use cartwheel::message::{decode_value, encode};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::register::{
     Ballot, Change, DedupPolicy, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange,
@@ -107,7 +107,7 @@ fn transaction_records_keep_their_form() {
 
 pub fn encoded<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Bytes {
     let bytes = encode(value);
-    assert_eq!(decode::<T>(Kind(0), &bytes).as_ref(), Ok(value));
+    assert_eq!(decode_value::<T>(&bytes).as_ref(), Ok(value));
     bytes
 }
 

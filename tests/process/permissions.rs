@@ -12,7 +12,7 @@ use cartwheel::message::client::{
     ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, Transact, TransactItem, Watch,
 };
 use cartwheel::message::hello::PeerKind;
-use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
+use cartwheel::message::{Path, Sender, TABLE, decode_value, encode};
 use cartwheel_client::{BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit};
 
 use crate::http::{address_of, basic, send};
@@ -160,7 +160,7 @@ async fn check_messages(secure: &Secure) {
         for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
             let error = match raw.ask(entry.kind, body_of(entry.name)).await {
                 Ok(body) if entry.path == Path::Batch => {
-                    decode::<Outcomes<serde::de::IgnoredAny>>(Kind(0), &body).unwrap().items.remove(0).err()
+                    decode_value::<Outcomes<serde::de::IgnoredAny>>(&body).unwrap().items.remove(0).err()
                 }
                 outcome => outcome.err(),
             };

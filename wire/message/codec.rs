@@ -35,6 +35,11 @@ pub fn decode<'body, T: Deserialize<'body>>(kind: Kind, body: &'body [u8]) -> Re
     messagepack::read(body).map_err(|malformed| DecodeError { kind, len: body.len(), cause: malformed.cause })
 }
 
+/// Decodes a value that is no message, such as a stored one. Trailing bytes are an error.
+pub fn decode_value<'body, T: Deserialize<'body>>(bytes: &'body [u8]) -> Result<T, DecodeError> {
+    decode(Kind::NONE, bytes)
+}
+
 /// Like [`decode`], but an unknown field of a map is an error: ignoring it could change the meaning of a request, or
 /// drop a part of the metadata. Structs that are arrays check their fields themselves.
 pub fn decode_exact<'body, T: Deserialize<'body>>(kind: Kind, body: &'body [u8]) -> Result<T, DecodeError> {
@@ -106,16 +111,16 @@ pub fn decode_stored<'body, T: Deserialize<'body>>(stored: &'body [u8]) -> Resul
     let Some(body) = stored.strip_prefix(&STORED_MARKER) else {
         let cause =
             format!("its version marker is {:02x?}, not {STORED_MARKER:02x?}", stored.get(..2).unwrap_or(stored));
-        return Err(DecodeError { kind: Kind(0), len: stored.len(), cause });
+        return Err(DecodeError { kind: Kind::NONE, len: stored.len(), cause });
     };
-    decode_exact(Kind(0), body)
+    decode_exact(Kind::NONE, body)
 }
 
 /// A body that does not match its kind.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed body of kind {kind} ({len} bytes): {cause}")]
 pub struct DecodeError {
-    /// Kind of the frame.
+    /// The kind of the frame, or [`Kind::NONE`].
     pub kind: Kind,
     /// Length of the body.
     pub len: usize,

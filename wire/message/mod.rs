@@ -23,7 +23,7 @@ use self::client::{UserChange, UserDescription, UserList};
 use crate::layout::EpochRecord;
 
 pub(crate) use codec::short_list;
-pub use codec::{DecodeError, decode, decode_exact, decode_stored, encode, encode_as, encode_stored};
+pub use codec::{DecodeError, decode, decode_exact, decode_stored, decode_value, encode, encode_as, encode_stored};
 pub use table::{Access, Encoding, Kind, Path, Permission, Sender, TABLE, TableEntry};
 
 /// A request to the local node or a remote one.

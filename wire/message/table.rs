@@ -146,6 +146,9 @@ const ROWS: [u8; 256] = {
 pub struct Kind(pub u16);
 
 impl Kind {
+    /// The kind of what is no message: a chunk, an error that ends a connection, or a stored value.
+    pub const NONE: Self = Self(0);
+
     /// This kind and all higher kinds belong to extensions.
     pub const FIRST_OF_EXTENSIONS: Self = Self(0x8000);
 

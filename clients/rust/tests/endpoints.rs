@@ -177,7 +177,7 @@ async fn a_connection_closed_by_a_full_node_is_reopened_by_the_next_request() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder()).await;
     let last = Frame {
-        kind: Kind(0),
+        kind: Kind::NONE,
         flags: Flags::ERROR,
         call: 0,
         remaining_ms: 0,

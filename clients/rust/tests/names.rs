@@ -52,7 +52,7 @@ async fn a_write_unanswered_by_a_draining_node_has_a_known_outcome() {
         let put = session.next().await;
         let stopping =
             RequestError::NotServing { node: cartwheel_wire::node::NodeId(1), cause: "it is stopping".to_owned() };
-        session.refuse(&Frame { kind: Kind(0), flags: Flags::ERROR, call: 0, ..put }, &stopping).await;
+        session.refuse(&Frame { kind: Kind::NONE, flags: Flags::ERROR, call: 0, ..put }, &stopping).await;
     };
     let (added, ()) = tokio::join!(client.bucket("views").counter("page").add(1).send(), drain);
     assert!(!added.unwrap_err().outcome_is_unknown());

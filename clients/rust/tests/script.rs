@@ -9,7 +9,7 @@ use cartwheel_wire::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel_wire::message::client::{Get, Got, RequestError, Sibling};
 use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
 use cartwheel_wire::message::hello::{Hello, RebuildState, Welcome};
-use cartwheel_wire::message::{Kind, Message, decode, encode};
+use cartwheel_wire::message::{Message, decode_value, encode};
 use cartwheel_wire::node::{IncarnationId, NodeId, StoreId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -174,7 +174,7 @@ pub fn reply(question: &Frame, flags: Flags, body: Bytes) -> Frame {
 
 /// The body of a frame, decoded.
 pub fn body<T: serde::de::DeserializeOwned>(frame: &Frame) -> T {
-    decode(Kind(0), &frame.body).unwrap()
+    decode_value(&frame.body).unwrap()
 }
 
 /// The key of a read.

@@ -114,7 +114,7 @@ where
 
 /// The body of an error frame.
 fn error(label: &'static str, error: RequestError) -> Example {
-    body(Kind(0), Part::Error, label, error)
+    body(Kind::NONE, Part::Error, label, error)
 }
 
 fn body<T>(kind: Kind, part: Part, label: &'static str, value: T) -> Example
@@ -131,7 +131,7 @@ where
         label,
         bytes: message::encode_as(kind, &value),
         recode: |kind, bytes| message::decode::<T>(kind, bytes).map(|value| message::encode_as(kind, &value)),
-        is_the_same: Box::new(move |bytes| Ok(decode(Kind(0), bytes)? == value)),
+        is_the_same: Box::new(move |bytes| Ok(decode(Kind::NONE, bytes)? == value)),
     }
 }
 

@@ -9,7 +9,7 @@ use cartwheel::limits::{
 };
 use cartwheel::limits::{ELEMENTS_MAX, QUERY_PAGE_BYTES, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, Permission, Sender, TABLE, decode};
+use cartwheel::message::{Permission, Sender, TABLE, decode_value};
 
 use super::document::Document;
 use super::types::{FIRST_OF_NODES, written};
@@ -45,7 +45,7 @@ fn the_documented_retry_and_outcome_flags_of_errors_match_the_code() {
     let examples = examples::all();
     let errors = examples.iter().filter(|example| example.part == Part::Error);
     for example in errors {
-        let error: RequestError = decode(Kind(0), &example.bytes).expect("an error");
+        let error: RequestError = decode_value(&example.bytes).expect("an error");
         let row = rows.iter().find(|row| row[0] == example.label);
         let row = row.unwrap_or_else(|| panic!("{} is not described", example.label));
         let kind = match error {
@@ -64,7 +64,7 @@ fn the_documented_errors_of_each_request_match_the_code() {
     let examples = examples::all();
     let errors = examples.iter().filter(|one| one.part == Part::Error);
     let errors = errors.map(|one| {
-        let error: RequestError = decode(Kind(0), &one.bytes).expect("an error");
+        let error: RequestError = decode_value(&one.bytes).expect("an error");
         (one.label, error)
     });
     let errors: Vec<_> = errors.collect();

@@ -16,7 +16,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::message::transaction::{AddressedStep, AttemptId, KeyAddress, Step, StepReply};
-use cartwheel::message::{Kind, decode, encode};
+use cartwheel::message::{decode_value, encode};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
@@ -88,7 +88,7 @@ impl Stage {
                 expiry: None,
             };
             let reply = self.client.ask(&put).await?.replies.unwrap_or_default();
-            replies.push(decode(Kind(0), &reply).unwrap_or_else(|error| panic!("{error}")));
+            replies.push(decode_value(&reply).unwrap_or_else(|error| panic!("{error}")));
         }
         Ok(replies)
     }
