@@ -58,7 +58,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads both accounts, and writes both if they are unchanged. Repeats that until it commits.
+    /// Reads both accounts, and writes both if they are unchanged. Retries that until it commits.
     async fn transfer(&mut self, from: &str, to: &str) -> Result<(), Failure> {
         match self {
             Self::Cartwheel(client) => {

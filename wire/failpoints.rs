@@ -324,15 +324,15 @@ planted_bugs! {
     ReadTheNewest,
     /// A record that anti-entropy has copied counts as a vote.
     CountCopiesAsVotes,
-    /// A register applies the repeat of a write again.
+    /// A register applies the retry of a write again.
     IgnoreDedupEntries,
-    /// A register applies a repeat whose dedup entry may be evicted.
+    /// A register applies a retry whose dedup entry may be evicted.
     IgnoreEvictedStamp,
-    /// A register applies a first attempt after the dedup entry of its repeat was evicted.
+    /// A register applies a first attempt after the dedup entry of its retry was evicted.
     IgnoreRepeatStamp,
-    /// A repeat that changes no value is answered without a write.
+    /// A retry that changes no value is answered without a write.
     AnswerRepeatsByARead,
-    /// A repeat whose condition fails leaves no dedup entry.
+    /// A retry whose condition fails leaves no dedup entry.
     ForgetFailedRepeats,
     /// A register counts its versions from 1, and starts again after a delete.
     CountVersions,
@@ -420,7 +420,7 @@ planted_bugs! {
     TrustARaisedRetention,
     /// A feed that is turned on again after a rollback has the id of the feed that was undone.
     ReuseFeedId,
-    /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
+    /// A retry of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
     /// Every Redis command that writes needs a verified time.
     DemandTimeForAllCommands,
@@ -442,7 +442,7 @@ planted_bugs! {
     CheckWithoutAnIntent,
     /// A prepare replaces the intent of another transaction.
     PrepareOverAnIntent,
-    /// A reservation replaces the intent of another transaction.
+    /// A key lock replaces the intent of another transaction.
     ReserveOverAnIntent,
     /// The Redis port commits the result of commands on several keys without checking that these keys are unchanged.
     CommitAStaleRedisRun,

@@ -86,7 +86,7 @@ impl Router {
         self.insert(move |message, envelope| Box::pin(handler(message, envelope.wait)));
     }
 
-    /// Like `route_within`, for a handler that also learns who has sent the request, and whether it is a repeat.
+    /// Like `route_within`, for a handler that also learns who has sent the request, and whether it is a retry.
     pub fn route_command<M, F>(&mut self, handler: impl Fn(M, Envelope) -> F + Send + Sync + 'static)
     where
         M: Message + 'static,

@@ -149,7 +149,7 @@ pub async fn begin(options: NodeOptions) -> Result<Starting, StartError> {
     extensions.start(&parts.environment(), |store| parts.handle(store)).await;
     let config = &parts.options.config;
     if parts.services.auth.is_on {
-        // Learn which nodes have left before their certificates can open a link. A failed exchange is repeated later.
+        // Learn which nodes have left before their certificates can open a link. A failed exchange is retried later.
         parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
         let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.members.exchange_all()).await;
     }

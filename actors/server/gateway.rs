@@ -316,7 +316,7 @@ impl Gateway {
     }
 
     /// Sends a request off the hot path to this node. A timeout of zero is the node's default. The caller can't tell a
-    /// first attempt from a retry, so a command with a request id counts as a repeat.
+    /// first attempt from a retry, so a command with a request id counts as a retry.
     pub async fn ask<M: Message>(
         &self,
         caller: &Caller,

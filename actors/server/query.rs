@@ -156,7 +156,7 @@ impl Queries {
         let bucket = current.bucket_of(request.bucket).ok_or_else(|| not_serving("it does not know the bucket"))?;
         let query = Arc::new(OwnerQuery::new(&current, bucket, request));
         let slice = query.slice();
-        // The standing of a register's store says the same.
+        // For registers, the recovery state of the store already covers a rebuild.
         if !bucket.is_linearizable() && rebuild.lacks(slice) {
             return Err(not_serving("its store is being rebuilt"));
         }

@@ -42,7 +42,7 @@ pub async fn create(client: &Client, number: i64) -> Result<Policy, Failure> {
     }
 }
 
-/// Repeats an idempotent request after transient errors: a long copy must not end because one node restarts.
+/// Retries an idempotent request after transient errors: a long copy must not end because one node restarts.
 pub async fn with_retries<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     let began = Instant::now();
     loop {

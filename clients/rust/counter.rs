@@ -105,8 +105,8 @@ impl Increment {
         self
     }
 
-    /// Sets the id of the increment, so that you can repeat it yourself, even after your process restarts: within ten
-    /// minutes it counts once, and each repeat gets the same total. The bucket must be linearizable.
+    /// Sets the id of the increment, so that you can retry it yourself, even after your process restarts: within ten
+    /// minutes it counts once, and each retry gets the same total. The bucket must be linearizable.
     ///
     /// Such an increment is a [transaction](crate::Client::transact) of one item. It takes three times as long, and its
     /// result has no context.

@@ -52,7 +52,7 @@ impl Delete {
         self
     }
 
-    /// Sets the id of a delete with a context: see [`Put::request_id`](crate::Put::request_id). Repeating a delete with
+    /// Sets the id of a delete with a context: see [`Put::request_id`](crate::Put::request_id). Retrying a delete with
     /// the same context is safe. Without a context the error is [`Error::IdWithoutContext`].
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);

@@ -137,7 +137,7 @@ impl<'a> Session<'a> {
                 }
                 sent.push((request.clone(), *kind == AttemptKind::RetryInDoubt));
             }
-            // The stamps precede this check, so they are older than that of any retry after the client's timeout.
+            // The timestamps precede this check, so they are older than that of any retry after the client's timeout.
             if sent.iter().any(|(request, _)| request.is_write())
                 && let Err(error) = self.check_client()
             {
@@ -151,7 +151,7 @@ impl<'a> Session<'a> {
     }
 
     fn stamp(&self, request: &mut KeyRequest) {
-        // A delayed write may have been overtaken by its SDK's retry, and a later stamp would hide that from a hot item.
+        // The SDK's retry may have overtaken a delayed write, and a later timestamp would hide that from a hot item.
         if let KeyRequest::Put(Put { issued: Some(_), operation: Operation::WriteItem { is_retry, .. }, .. }) = request
         {
             *is_retry = true;

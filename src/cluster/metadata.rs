@@ -57,7 +57,7 @@ pub fn newer_metadata_may_allow(bucket: &Bucket, refusal: &RequestError) -> bool
 impl Ring {
     /// The layout that applies a command once: `next` with the command's id, or `None` if the metadata has that id.
     ///
-    /// A repeat that finds nothing to change records its id too, or its first attempt could undo a later command.
+    /// A retry that finds nothing to change records its id too, or its first attempt could undo a later command.
     pub fn with_command(
         &self,
         CommandId { request, is_repeated }: CommandId,

@@ -1,6 +1,6 @@
 //! Whether the owners of a key lack space: by the disks that gossip reports, and by the bucket's quota.
 //!
-//! The coordinator only finds the shortage. Its replica knows the record, and so whether the write needs space.
+//! The coordinator only finds that space is lacking. Its replica knows the record, and so whether the write grows it.
 
 use std::cmp::Reverse;
 
@@ -11,7 +11,7 @@ use crate::store::{DiskPressure, DiskUsage};
 use crate::usage::OutOfSpace;
 
 impl<C> Coordinator<C> {
-    /// The shortage for a write that needs `required` replicas, which may be fallbacks or not.
+    /// The full disk or quota, if any, for a write that needs `required` replicas, which may be fallbacks or not.
     pub(super) fn out_of_space(&self, target: &Target, required: u8, allows_fallbacks: bool) -> Option<OutOfSpace> {
         if let Some((node, disk)) = self.full_disk_in_quorum(target, required, allows_fallbacks) {
             return Some(OutOfSpace::Disk(node, disk));

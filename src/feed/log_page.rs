@@ -1,4 +1,4 @@
-//! An *excerpt*: the change log entries that one member has sent for a watch.
+//! A *log page*: the change log entries that one member has sent for a watch.
 //!
 //! A member begins a new log at each start, so its reply may span several logs, oldest first. Entries come in *blocks*.
 //! A block that has outlived the retention is *trimmed*: only the time at which it was written is left.
@@ -81,7 +81,7 @@ impl LogPage {
         }
     }
 
-    /// Whether the watch can expect this member to send the entry at `dot` (a log and a position), in this excerpt or a
+    /// Whether the watch can expect this member to send the entry at `dot` (a log and a position), in this page or a
     /// later one. If so, the watch can hold back the other owners' entries for the same change.
     pub(super) fn will_report(&self, dot: FeedDot) -> bool {
         let reply = &self.reply;

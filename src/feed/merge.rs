@@ -19,7 +19,7 @@ pub(super) struct Merge<'a> {
     last_turn: usize,
 }
 
-/// One member's excerpt, and how far the merge has read it.
+/// One member's log page, and how far the merge has read it.
 pub(super) struct LogReader<'a> {
     pub(super) member: NodeId,
     pub(super) log_page: &'a LogPage,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   a replica stores a record ─► an entry in the node's change log           writer.rs, log.rs, block.rs
-//!   a watch ─► an excerpt of each member's log, or of its cached tail        excerpt.rs, tail.rs, tail_cache.rs
+//!   a watch ─► a log page from each member, or from its cached tail          log_page.rs, tail.rs, tail_cache.rs
 //!           ─► the keys that the cursor does not cover                       page.rs, merge.rs, cursor.rs
 //!           ─► a quorum get of each key ─► events                            states.rs
 //!           ─► the ends of the logs, which rule out a rollback               proof.rs, inheritance.rs

@@ -1,7 +1,7 @@
-//! One page of a watch: the keys to report from the members' excerpts, and the cursor after these keys.
+//! One page of a watch: the keys to report from the members' log pages, and the cursor after these keys.
 //!
 //! A *page* is one reply to the client. Its keys come from the members' change logs or, during the *initial scan* of
-//! all existing keys, from their records. An *excerpt* is what one member has sent for the page. Every owner logs each
+//! all existing keys, from their records. A *log page* is what one member has sent for the page. Every owner logs each
 //! change, and the owner that made the change has the *original* entry. A cursor's *horizon* is a time before which all
 //! logged changes were reported.
 
@@ -234,7 +234,7 @@ impl Excerpts<'_> {
     fn page_of_entries(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         let mut page = Page::after(cursor);
         for log_page in self.by_member.values() {
-            // Skip to the excerpt's first entry: the positions before that entry have no watched key.
+            // Skip to the log page's first entry: the positions before that entry have no watched key.
             log_page.advance(&mut page.cursor, 0, self.now);
         }
         let no_reply_is_truncated = self.by_member.values().all(|log_page| log_page.reply.is_whole);

@@ -65,7 +65,7 @@ pub struct AcceptWithOutcomes {
 pub enum AcceptReason {
     /// The batch has the first attempt of a write.
     Write,
-    /// The batch has only gets and repeats, which complete earlier writes. An exhausted disk still takes the record.
+    /// The batch has only gets and retries, which complete earlier writes. An exhausted disk still takes the record.
     WriteBack,
 }
 

@@ -169,7 +169,7 @@ impl Register {
     /// The intent for which an operation has to wait.
     fn blocking_intent(&self, is_write: bool, now: WallTime) -> Option<&Intent> {
         let intent = self.intent.as_deref()?;
-        // The job `gc` finds an abandoned reservation by a get that has to wait.
+        // The job `gc` finds an abandoned key lock by a get that has to wait.
         let is_recent = |due_ms| now.0 < due_ms && !Unresolved::is_postdated(WallTime(due_ms), now);
         if !is_write && intent.is_key_lock() && self.due_ms.is_some_and(is_recent) {
             return None;
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reservation_holds_up_writes_until_the_prepare_of_its_request_and_gets_only_once_it_is_old() {
+    fn a_key_lock_holds_up_writes_until_the_prepare_of_its_request_and_gets_only_once_it_is_old() {
         let mut register = Register::default();
         run(&mut register, 1, 1, step(1, TransactionChange::Lock(owner("ours", 1)))).unwrap();
         assert_eq!(run(&mut register, 1, 2, increment(2, false)), Ok(Verdict::Blocked));
@@ -394,13 +394,13 @@ mod tests {
         assert_eq!(run(&mut register, 1, 3, prepare(owner("theirs", 2))), Ok(Verdict::Blocked));
         assert_eq!(run(&mut register, 1, 3, prepare(owner("ours", 3))), Ok(Verdict::Replies));
         assert_eq!(run(&mut register, 1, 4, Operation::get()), Ok(Verdict::Blocked));
-        // A late copy of the reservation must not replace the intent.
+        // A late copy of the key lock must not replace the intent.
         let late = step(1, TransactionChange::Lock(owner("ours", 1)));
         assert_eq!(run(&mut register, 1, 5, late), Ok(Verdict::Blocked));
     }
 
     #[test]
-    fn a_reservation_from_a_clock_that_was_ahead_holds_up_a_get() {
+    fn a_key_lock_from_a_clock_that_was_ahead_holds_up_a_get() {
         let mut register = Register::default();
         run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Lock(owner("ours", 1)))).unwrap();
         assert_eq!(run(&mut register, 1, 3_599_000, Operation::get()), Ok(Verdict::Unchanged));
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shortage_refuses_a_prepare_that_adds_but_no_transaction_record() {
+    fn a_lack_of_space_refuses_a_prepare_that_adds_but_no_transaction_record() {
         let out_of_space = Some(OutOfSpace::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
         let is_taken = |change| {
             let proposal = Proposal { out_of_space: out_of_space.clone(), ..proposal(1, 1, step(1, change)) };
@@ -424,8 +424,8 @@ mod tests {
         }));
     }
 
-    /// A counter at 21 whose first increment, a repeat, is evicted.
-    fn after_an_evicted_repeat(at_ms: u64) -> Register {
+    /// A counter at 21 whose first increment, a retry, is evicted.
+    fn after_an_evicted_retry(at_ms: u64) -> Register {
         let mut register = Register::default();
         run(&mut register, 1, at_ms, increment(at_ms, true)).unwrap();
         for later in at_ms + 5_000..at_ms + 5_020 {
@@ -435,8 +435,8 @@ mod tests {
     }
 
     #[test]
-    fn no_attempt_is_applied_after_the_entry_of_its_repeat_was_evicted() {
-        let mut register = after_an_evicted_repeat(0);
+    fn no_attempt_is_applied_after_the_entry_of_its_retry_was_evicted() {
+        let mut register = after_an_evicted_retry(0);
         for is_retry in [false, true] {
             assert_eq!(run(&mut register, 1, 6_000, increment(0, is_retry)), Err(RequestError::RetryTooLate));
         }
@@ -445,7 +445,7 @@ mod tests {
 
     #[test]
     fn a_busy_key_keeps_the_entries_of_its_window_and_more_in_a_new_round() {
-        let repeat_after = |writes: u64, recent_ms, stored_round| {
+        let retry_after = |writes: u64, recent_ms, stored_round| {
             let mut register = Register::default();
             for at_ms in 0..=20 + writes {
                 register.round = Some(Round(if at_ms == 20 { stored_round } else { 2 }));
@@ -456,13 +456,13 @@ mod tests {
             run(&mut register, 2, 21 + writes, increment(20, true)).ok()
         };
         let found = Some(Verdict::Changed(21));
-        assert_eq!([repeat_after(60, 0, 2), repeat_after(60, 300, 2), repeat_after(70, 300, 2)], [None, found, None]);
-        assert_eq!(repeat_after(500, 0, 1), found);
+        assert_eq!([retry_after(60, 0, 2), retry_after(60, 300, 2), retry_after(70, 300, 2)], [None, found, None]);
+        assert_eq!(retry_after(500, 0, 1), found);
     }
 
     #[test]
     fn a_key_takes_writes_again_after_all_clocks_were_an_hour_ahead() {
-        let mut register = after_an_evicted_repeat(3_600_000);
+        let mut register = after_an_evicted_retry(3_600_000);
         run(&mut register, 1, 10, Operation::get()).unwrap();
         assert_eq!(run(&mut register, 1, 20, increment(20, false)), Ok(Verdict::Changed(22)));
     }
@@ -470,7 +470,7 @@ mod tests {
     #[test]
     fn a_lease_lasts_longer_by_the_skew_under_any_later_proposer() {
         let total =
-            |round, now_ms| run(&mut after_an_evicted_repeat(0), round, now_ms, increment(now_ms, false)).unwrap();
+            |round, now_ms| run(&mut after_an_evicted_retry(0), round, now_ms, increment(now_ms, false)).unwrap();
         assert_eq!(
             [total(1, 10_000_001), total(2, 10_001_000), total(9, 10_001_001)],
             [1, 22, 1].map(Verdict::Changed)

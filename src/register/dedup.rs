@@ -1,8 +1,8 @@
 //! Dedup entries: the outcomes of a register's last writes, for their retries (CONSENSUS.md, "Retries").
 //!
 //! ```text
-//!   evicted stamp u64 | repeat stamp u64 | length u16 | Redis replies of the last entry, or item outcomes
-//!     | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
+//!   evicted timestamp u64 | retry timestamp u64 | length u16 | Redis replies of the last entry, or item outcomes
+//!     | (request id u64 | timestamp u64 | version u64 | verdict u8 | number i64) …
 //! ```
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ const RECENT_ITEM_ENTRIES_MAX: usize = 256;
 /// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
 const BATCHES_KEPT: usize = 4;
 
-/// One repeat is a sign of a failover, whose other repeats arrive within the attempt timeout of their clients.
+/// One retry is a sign of a failover, whose other retries arrive within the attempt timeout of their clients.
 const FAILOVER_MS: u64 = 3_000;
 
 /// The longest Redis replies that are kept, and only for the last entry. They may hold the old value.
@@ -86,15 +86,15 @@ impl DedupPolicy {
 pub(super) struct Recalled {
     pub ids: BTreeSet<u64>,
     pub entries: Vec<Entry>,
-    /// The highest stamp of an entry that the history lacks too.
+    /// The highest timestamp of an entry that the history lacks too.
     pub forgotten: Stamp,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DedupEntries {
-    /// The highest stamp of an evicted entry.
+    /// The highest timestamp of an evicted entry.
     evicted: Stamp,
-    /// The highest stamp of a repeat.
+    /// The highest timestamp of a retry.
     repeated: Stamp,
     /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
     entries: Vec<Entry>,
@@ -157,7 +157,7 @@ impl DedupEntries {
         self.recalled = Some(Box::new(recalled));
     }
 
-    /// Asks `cached` for the outcome of each repeated write of an item that has an entry, but no outcome in the record.
+    /// Asks `cached` for the outcome of each retried write of an item that has an entry, but no outcome in the record.
     pub(super) fn recall_outcomes(
         &mut self,
         operations: &[Operation],
@@ -247,7 +247,7 @@ impl DedupEntries {
             && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
     }
 
-    /// Lowers stamps beyond `latest` to `now`, and says whether there were any. They come from a majority of wrong clocks,
+    /// Lowers timestamps beyond `latest` to `now`; true if there were any. They come from a majority of wrong clocks,
     /// and would refuse all writes until the true time has caught up.
     pub(super) fn forget_future(&mut self, now: WallTime, latest: WallTime) -> bool {
         let mut has_lowered = false;
@@ -260,11 +260,11 @@ impl DedupEntries {
         has_lowered
     }
 
-    /// Makes a hot key keep its entries as it does after a repeat. A new proposer would otherwise evict them before the
-    /// repeats of its predecessor's writes arrive.
+    /// Makes a hot key keep its entries as it does after a retry. A new proposer would otherwise evict them before the
+    /// retries of its predecessor's writes arrive.
     pub(super) fn expect_retries(&mut self, now: WallTime) {
         if now.0.abs_diff(self.evicted.time().0) < FAILOVER_MS {
-            // A later stamp would refuse first attempts that are still on their way, or whose clock is behind.
+            // A later timestamp would refuse first attempts that are still on their way, or whose clock is behind.
             let latest = Stamp::next(WallTime(now.0.saturating_sub(FAILOVER_MS / 3)), Stamp::ZERO);
             self.repeated = self.repeated.max(self.evicted.min(latest));
         }

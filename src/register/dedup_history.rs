@@ -1,7 +1,7 @@
 //! The dedup entries of hot items, and the outcomes of all items, which each owner keeps in memory after the records
 //! have evicted them (CONSENSUS.md, "Retries").
 //!
-//! An SDK's retry has no stamp, so it may run only if all entries of the last minutes are known. A record has room for
+//! An SDK's retry has no timestamp, so it runs only if all entries of the last minutes are known. A record has room for
 //! far fewer. The entries of successive records overlap, and an owner joins them into one list without a gap. An
 //! owner that has restarted, is new, or has missed records backfills the earlier entries from another owner.
 
@@ -45,7 +45,7 @@ struct History {
     slice: SliceId,
     bucket: BucketId,
 
-    /// The highest stamp of the entries before the first one.
+    /// The highest timestamp of the entries before the first one.
     forgotten: Stamp,
     entries: VecDeque<Entry>,
     backfill_attempts_left: u8,
@@ -77,7 +77,7 @@ impl DedupHistories {
             None if failpoints::is_planted(PlantedBug::IgnoreDedupHistoryGap) => {}
             None => history = History::new(key, record.evicted()),
         }
-        // The record lowers a stamp from clocks that were ahead.
+        // The record lowers a timestamp from clocks that were ahead.
         history.forgotten = history.forgotten.min(record.evicted());
         history.entries.extend(record.entries());
         self.entries += history.entries.len();
@@ -194,7 +194,7 @@ impl History {
     fn start_of(&self, record: &[Entry]) -> Option<usize> {
         let first = record.first()?;
         let start = self.entries.iter().rposition(|entry| entry == first)?;
-        // Two rival records can have the same failed repeats. But a version is a ballot, which only one write has, so
+        // Two rival records can have the same failed retries. But a version is a ballot, which only one write has, so
         // the same new version proves the same past.
         let mut shared = self.entries.range(start..).zip(record).take_while(|(own, other)| own == other);
         shared.any(|(entry, _)| ![0, version_of(first)].contains(&version_of(entry))).then_some(start)
@@ -232,7 +232,7 @@ mod tests {
         StoredKey::new(SliceId { partition: PartitionId(0), keyspace: Keyspace(3) }, KeyHash(0), BucketId(1), b"key")
     }
 
-    fn repeat(id: u64) -> Operation {
+    fn retry_of(id: u64) -> Operation {
         let stamp = Stamp::next(WallTime(100_000), Stamp::ZERO);
         Operation {
             change: Change::Delete,
@@ -248,7 +248,7 @@ mod tests {
         for batch in Vec::from_iter(ids).chunks(50) {
             let before = record.len();
             for id in batch {
-                record.add(&repeat(*id), &Applied::of(Verdict::Ok), *id, KeptReplies::OfAllEntries);
+                record.add(&retry_of(*id), &Applied::of(Verdict::Ok), *id, KeptReplies::OfAllEntries);
             }
             record.evict(before, WallTime(100_000), &DedupPolicy::of_items(60_000));
             owner.follow(&key(), record);
@@ -257,10 +257,10 @@ mod tests {
 
     fn retry(id: u64, record: &DedupEntries, owner: &mut DedupHistories) -> Retry {
         let mut record = record.clone();
-        owner.recall(&key(), &mut record, &[repeat(id)]);
-        match record.find(&repeat(id), KeptReplies::OfAllEntries) {
+        owner.recall(&key(), &mut record, &[retry_of(id)]);
+        match record.find(&retry_of(id), KeptReplies::OfAllEntries) {
             Some(_) => Retry::IsAnswered,
-            None if record.may_have_evicted(&repeat(id)) => Retry::IsRefused,
+            None if record.may_have_evicted(&retry_of(id)) => Retry::IsRefused,
             None => Retry::Runs,
         }
     }

@@ -23,7 +23,7 @@ pub(super) enum IntendedWrite {
     Keep,
     Store(Sibling),
     Delete,
-    /// The intent is a reservation, which no commit names.
+    /// The intent is a key lock, which no commit names.
     Undecided,
 }
 
@@ -80,7 +80,7 @@ impl Intent {
         self.write == IntendedWrite::Undecided
     }
 
-    /// Whether this is a reservation for the request of `owner`.
+    /// Whether this is a key lock for the request of `owner`.
     pub(super) fn is_locked_for(&self, owner: &IntentOwner) -> bool {
         self.is_key_lock() && self.owner.record == owner.record
     }

@@ -83,7 +83,7 @@ impl Operation {
         self.change != Change::Nothing
     }
 
-    /// A stamp that no attempt of this write precedes.
+    /// A timestamp that no attempt of this write precedes.
     pub(super) fn earliest_stamp(&self) -> Stamp {
         if let Change::Port(write) = &self.change
             && let WriteUse::Retry(since) = write.usage

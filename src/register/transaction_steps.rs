@@ -40,7 +40,7 @@ impl Register {
                 {
                     value.clone_from(&self.value);
                 }
-                // A repeated prepare needs the outcome too, and finds the same value under its intent.
+                // A retried prepare needs the outcome too, and finds the same value under its intent.
                 if matches!(change, Change::Port(_)) && reply != StepReply::Conflict {
                     let applied = prepared.apply(&mut self.value.clone(), self.version, proposal.lease_start);
                     let of_item = match applied.payload.as_deref() {
@@ -114,7 +114,7 @@ impl Register {
         self.is_changed = true;
     }
 
-    /// Removes the reservation for the request of `owner`, if the key has one.
+    /// Removes the key lock for the request of `owner`, if the key has one.
     fn unlock(&mut self, owner: &IntentOwner) {
         if self.intent.as_ref().is_some_and(|intent| intent.is_locked_for(owner)) {
             self.intent = None;
@@ -172,7 +172,7 @@ impl Register {
     }
 }
 
-/// A time after the stamp of an operation, which needs no verified time at the proposer.
+/// A time after the timestamp of an operation, which needs no verified time at the proposer.
 fn time_after(operation: &Operation, wait: Duration) -> u64 {
     operation.stamp.time().0.saturating_add(wait.as_millis() as u64)
 }

@@ -58,11 +58,11 @@ impl OwnerQuery {
 impl<A: Clone> Replica<A> {
     /// `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
-        let recovery_state = self.standing_for((ring, node), query)?;
+        let recovery_state = self.recovery_state_for((ring, node), query)?;
         Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()) })
     }
 
-    fn standing_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<RecoveryState> {
+    fn recovery_state_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<RecoveryState> {
         let (slice, stage) = (query.slice(), query.request.stage);
         // The records of a deleted bucket may be discarded already.
         if self.failure().is_some() || ring.is_deleted(query.request.bucket) {
@@ -83,7 +83,7 @@ impl<A: Clone> Replica<A> {
         terms: QueryTerms,
         read: RangeRead,
     ) -> Option<ReplicaQueried> {
-        let recovery_state = self.standing_for((ring, node), query)?;
+        let recovery_state = self.recovery_state_for((ring, node), query)?;
         if terms.origin.nonce() != self.origin().nonce() {
             return None;
         }

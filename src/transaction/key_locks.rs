@@ -1,4 +1,4 @@
-//! Reservations, by which updates of contended keys queue up instead of racing (TRANSACTIONS.md, "Reservations").
+//! Key locks, by which updates of contended keys queue up instead of racing (TRANSACTIONS.md, "Key locks").
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const CONTENDED_FOR: Duration = Duration::from_secs(1);
 /// The most contended keys that a node remembers.
 const CONTENDED_MAX: usize = 1024;
 
-/// The keys that one update reserves between its snapshot read and its transaction.
+/// The keys that one update locks between its snapshot read and its transaction.
 #[derive(Debug)]
 pub struct KeyLocks {
     owner: IntentOwner,
@@ -27,7 +27,7 @@ pub struct KeyLocks {
 
 impl KeyLocks {
     /// The time that a client has to send its transaction, if its last try has taken so long. Beyond the cap, a
-    /// resolver would take the reservation for abandoned.
+    /// resolver would take the key lock for abandoned.
     pub fn time(last_try_ms: u32) -> Duration {
         (TIME_MIN + 2 * Duration::from_millis(last_try_ms.into())).min(TRANSACTION_PATIENCE)
     }
@@ -39,12 +39,12 @@ impl KeyLocks {
         Self { owner, keys }
     }
 
-    /// The steps that reserve the keys, to be sent one after the other.
+    /// The steps that lock the keys, to be sent one after the other.
     pub fn steps(&self) -> Vec<KeyStep> {
         self.keys.iter().map(|key| (key.clone(), Step::Reserve(self.owner.clone()))).collect()
     }
 
-    /// The steps that remove the reservations which no transaction has replaced.
+    /// The steps that remove the key locks which no transaction has replaced.
     pub fn releases(&self) -> Vec<KeyStep> {
         let release = Step::Resolve { attempt: self.owner.attempt, committed: None };
         self.keys.iter().map(|key| (key.clone(), release.clone())).collect()

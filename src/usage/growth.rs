@@ -39,7 +39,7 @@ pub(crate) enum Role {
     Coordinator,
     /// The owner stores a record that another owner has written.
     Replica,
-    /// The owner stores a record that a get or a repeat needs on a quorum.
+    /// The owner stores a record that a get or a retry needs on a quorum.
     WriteBack,
 }
 

@@ -191,7 +191,7 @@ fn pending_calls_are_lost_when_an_extension_restarts() {
 }
 
 #[test]
-fn an_unanswered_state_request_is_repeated_after_an_extension_restarts() {
+fn an_unanswered_state_request_is_retried_after_an_extension_restarts() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], "", |cluster| async move {
         let client = once(&cluster, 0).await;

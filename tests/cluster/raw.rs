@@ -47,8 +47,8 @@ impl Raw {
         (raw, welcome)
     }
 
-    /// A connection to the bridge of a node, from one that says it is that member, in the very life
-    /// that it lives.
+    /// A connection to the bridge of a node, from one that says it is that member, in its current
+    /// incarnation.
     pub async fn of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
         let mut raw = Self::with_hello_of_member(cluster, at, member, PROTOCOL_VERSIONS).await;
         let _: Welcome = decode(Hello::KIND, &raw.answer().await.unwrap().body).unwrap();

@@ -65,7 +65,10 @@ fn key() -> StoredKey {
 /// Proposes a command such as `"SET value"`, which omits its key.
 fn propose(world: &mut World, request: u128, command: &'static str, out_of_space: Option<OutOfSpace>) -> Proposed {
     let mut words = command.split(' ').map(Bytes::from);
-    let call = KeyCommand::named(&words.next().unwrap()).unwrap().call(words.collect()).unwrap();
+    let call = KeyCommand::named(&words.next().expect("a name"))
+        .expect("a command")
+        .call(words.collect())
+        .expect("its arguments");
     let (port, request) =
         (Port { bucket: Arc::new(Bucket::default_bucket(3)), rules: rules() }, RequestId::new(request));
     let write =
@@ -93,7 +96,7 @@ fn propose(world: &mut World, request: u128, command: &'static str, out_of_space
 }
 
 #[test]
-fn a_shortage_refuses_commands_by_their_effect_and_a_refused_command_changes_nothing() {
+fn a_lack_of_space_refuses_commands_by_their_effect_and_a_refused_command_changes_nothing() {
     let out_of_space = Some(OutOfSpace::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
     for (first, second, is_taken) in [
         ("SET value", "GETEX EX 100", true),

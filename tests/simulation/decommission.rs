@@ -19,7 +19,7 @@ fn with_fast_tombstone_gc(seed: u64) -> Simulation {
         .at_most(secs(200))
 }
 
-/// Node 1 has the first attempt of a write, which was then repeated and deleted.
+/// Node 1 has the first attempt of a write, which was then retried and deleted.
 #[test]
 fn decommissioning_a_partitioned_node_resurrects_no_deleted_value() {
     let away = links(&[1], &[2, 3, 4, 5]);

@@ -7,7 +7,7 @@ use cartwheel_simulation::{
 
 use crate::cases;
 
-/// Alice's first life waits for an answer that her second is not told of.
+/// Alice's first incarnation waits for an answer that her second is not told of.
 async fn alice(cluster: Cluster) -> ClientResult {
     let bucket = cluster.client().await.bucket();
     let cart = bucket.get("cart").await?;
@@ -99,7 +99,7 @@ fn killed_by_seed(seed: u64) -> Report {
 
 #[test]
 fn a_run_ends_although_the_fault_mix_kills_clients_repeatedly() {
-    // Not every run kills a client at a write that its next life sends again.
+    // Not every run kills a client at a write that its next incarnation sends again.
     const RESUMED: &str = "a write that an earlier life had begun";
     let reports = (10..20).map(killed_by_seed);
     let mut reports = reports.inspect(|report| _ = report.assert_clean());

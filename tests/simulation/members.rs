@@ -34,7 +34,7 @@ fn beat(cluster: &Cluster, node: u64, member: u64) -> Beat {
     beat.expect("a member that was heard")
 }
 
-/// The life in which a member has published the profile that a node knows.
+/// The incarnation in which a member has published the profile that a node knows.
 fn published(cluster: &Cluster, node: u64, member: u64) -> Option<Life> {
     let gossip = gossip(cluster, node);
     let published = gossip.list().get(NodeId(member))?.published.as_ref();

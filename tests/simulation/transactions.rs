@@ -1,4 +1,4 @@
-//! Transactions beside coordinators that stall, repeat their steps or crash.
+//! Transactions beside coordinators that stall, retry their steps or crash.
 
 use crate::cases::transactions::{
     crash_of_a_coordinator, executions, expiry_after_clock_jumps, postdated_intents, query_beside_unfinished_deletes,

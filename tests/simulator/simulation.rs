@@ -172,7 +172,7 @@ impl Simulation {
     /// A client on a host of its own, written as any other: its name is also the host's, for
     /// [`Fault::Cut`] and its like. Panics where a host of that name is there already: another
     /// client's, or one of the simulation's own. When the client dies ([`Fault::KillClient`]) its code begins
-    /// anew, as somebody of another name who knows nothing: what it has captured is cloned for each life.
+    /// anew, as somebody of another name who knows nothing: what it has captured is cloned for each incarnation.
     #[track_caller]
     pub fn client<F>(mut self, name: impl Into<String>, code: impl FnOnce(Cluster) -> F + Clone + 'static) -> Self
     where

@@ -23,7 +23,7 @@ use crate::cluster::AskForBuckets;
 use crate::runtime::{Account, SharedStats};
 use crate::server::Drain;
 
-/// The longest wait for a member's excerpt, and for the gets of a page.
+/// The longest wait for a member's log page, and for the gets of a page.
 const STEP_TIMEOUT: Duration = Duration::from_millis(2500);
 
 pub struct Watches {
@@ -192,7 +192,7 @@ impl Request<'_> {
         self.watches.node.config.max_write_age_ms.div_ceil(1000)
     }
 
-    /// The excerpts of the members that are up: from the cached tails if possible, and otherwise from the members.
+    /// The log pages of the members that are up: from the cached tails if possible, and otherwise from the members.
     /// Also returns whether a member was skipped.
     async fn excerpts<'a>(
         &self,
@@ -246,7 +246,7 @@ impl Request<'_> {
     }
 
     /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
-    /// a page, since a get may return a newer state than the excerpts have logged.
+    /// a page, since a get may return a newer state than the log pages have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
         let (mut ends, has_skipped) =
             self.excerpts(waiter, cursor, cursor.wanted_proof(), &|_| Skip::IfUnhealthy).await?;

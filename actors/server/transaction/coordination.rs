@@ -200,7 +200,7 @@ impl Transactions {
         buckets.all(|bucket| self.auth.authorize_principal(principal, Put::KIND, Some(bucket)).is_ok())
     }
 
-    /// Reserves the keys for a planned transaction, in a task that also releases them. The client's time begins when
+    /// Locks the keys for a planned transaction, in a task that also releases them. The client's time begins when
     /// the result is sent on; dropping it releases the keys at once.
     async fn lock_keys(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
         let owner = self.new_owner(admitted, update.request)?;
@@ -334,7 +334,7 @@ async fn run(
     }
 }
 
-/// Takes the reservations, and releases them once the snapshot was read and the client has had its time.
+/// Takes the key locks, and releases them once the snapshot was read and the client has had its time.
 async fn hold(
     shown: Shown<'_>,
     locks: transaction::KeyLocks,
@@ -363,6 +363,6 @@ async fn hold(
     }
     let steps = shown.steps;
     drop(shown);
-    // A resolver removes the reservations that remain.
+    // A resolver removes the key locks that remain.
     steps.send(&locks.releases(), steps.shards.clock.now().after(CLEANUP_TIME), None).await;
 }

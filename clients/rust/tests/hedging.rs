@@ -31,7 +31,7 @@ enum Fault {
 struct Script {
     /// Strikes the node that gets the next request, and delays that request by `STALL`.
     fault: Option<Fault>,
-    /// The reply to the next repeat.
+    /// The reply to the next retry.
     refusal: Option<RequestError>,
     is_version_1: bool,
     version: Option<u64>,
@@ -100,7 +100,7 @@ impl Nodes {
         }
     }
 
-    /// The context of a write tells a first attempt from a repeat.
+    /// The context of a write tells a first attempt from a retry.
     async fn answer(&self, session: &mut Session<DuplexStream>, request: &Frame, is_sick: bool) {
         let is_retry = request.flags == Flags::REPEATED;
         let (is_version_1, version) = self.with(|script| (script.is_version_1, script.version));
@@ -120,7 +120,7 @@ impl Nodes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_at_a_frozen_or_sick_node_is_hedged_as_a_repeat() {
+async fn a_write_at_a_frozen_or_sick_node_is_hedged_as_a_retry() {
     for fault in [Fault::Frozen, Fault::Sick] {
         let (nodes, client) = Nodes::start(Script::default()).await;
         nodes.strike(fault);

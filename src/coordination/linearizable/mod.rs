@@ -19,7 +19,7 @@
 //! - A *batch* is the requests for one key that are proposed together.
 //! - A *poll* sends one request to the acceptors, and counts their replies.
 //! - While a partition moves, its *stage* says if a quorum needs a majority of the old owners, the new ones, or both.
-//! - A write is *in doubt* if an attempt may have been applied. Its retry is a *repeat*, which the register recognizes
+//! - A write is *in doubt* if an attempt may have been applied. The register recognizes the write's retry
 //!   by its *dedup entries*: the ids and outcomes of its recent writes.
 
 mod ahead;

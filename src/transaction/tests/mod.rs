@@ -3,7 +3,7 @@
 mod bank;
 mod commits;
 mod faults;
+mod key_locks;
 pub(crate) mod registers;
-mod reservations;
 mod snapshots;
 mod task;

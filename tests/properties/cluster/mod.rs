@@ -286,7 +286,7 @@ impl Cluster {
         self.ask(via, key_request, Wanted::Put { value, seen });
     }
 
-    /// The client of the first put repeats it, through any node.
+    /// The client of the first put retries it, through any node.
     pub fn retry_first(&mut self, via: usize) {
         self.put(via, 0, Seen::default());
     }

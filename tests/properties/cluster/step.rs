@@ -11,7 +11,7 @@ use super::{NODES, Weather};
 pub enum Step {
     /// A client writes through a node, blind or with a context it holds.
     Put { via: usize, context: Option<Index> },
-    /// A client repeats an earlier put, through any node.
+    /// A client retries an earlier put, through any node.
     Retry { via: usize, call: Index },
     /// A client deletes what a context covers.
     Delete { via: usize, context: Index },

@@ -7,7 +7,7 @@ use super::network::{Network, profile};
 
 const SOON: u64 = 12;
 
-/// A long life: heartbeats that count from zero again must not wait until they exceed the old ones.
+/// A long incarnation: heartbeats that count from zero again must not wait until they exceed the old ones.
 const LONG: u64 = 600;
 
 /// Whether every node has the profile of a node's current run.

@@ -10,7 +10,7 @@ use super::REPLICAS;
 pub enum Step {
     /// A client writes, blind or with a context it holds.
     Put { at: usize, context: Option<Index>, tick: u64 },
-    /// A client repeats an earlier put, anywhere.
+    /// A client retries an earlier put, anywhere.
     Retry { at: usize, request: Index, tick: u64 },
     /// A client deletes what a context covers.
     Delete { at: usize, context: Index, tick: u64 },

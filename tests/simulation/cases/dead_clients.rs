@@ -7,7 +7,7 @@ use std::rc::Rc;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
 use futures::future::{join_all, pending};
 
-/// How many connections each life of the crowd has, every one with a request under way.
+/// How many connections each incarnation of the crowd has, every one with a request under way.
 const CONNECTIONS: u64 = 100;
 
 /// How often the crowd dies: with a few more connections, all together, than a node has places.
@@ -28,7 +28,7 @@ pub fn simulation(seed: u64) -> Simulation {
         .fold(simulation, |simulation, death| simulation.at(secs(1) + millis(200) * death, Fault::kill_client("crowd")))
 }
 
-/// All of its connections write, and wait; the last life reads once.
+/// All of its connections write, and wait; the last incarnation reads once.
 async fn crowd(cluster: Cluster, incarnations: Rc<Cell<u32>>) -> ClientResult {
     incarnations.set(incarnations.get() + 1);
     if incarnations.get() <= DEATHS {

@@ -1,4 +1,4 @@
-//! Answers that come for what an earlier life of a coordinator has asked: none may count for what
+//! Answers that come for what an earlier incarnation of a coordinator has asked: none may count for what
 //! a later one asks.
 
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Mix, RecordedBucket, Simulation, links, millis, secs};
@@ -7,8 +7,8 @@ use futures::future::join_all;
 /// How long clients write while actors panic.
 const WORK_SECS: u64 = 30;
 
-/// How many keys are written at once: the first operations of a life have the numbers that the
-/// first of the life before it had.
+/// How many keys are written at once: the first operations of an incarnation have the numbers that the
+/// first of the incarnation before it had.
 const AT_ONCE: u64 = 16;
 
 /// All writes go through node 1, from which the others are far away; each that was acknowledged is

@@ -8,7 +8,7 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulat
 use futures::future::{join_all, try_join};
 
 /// When the power is cut, in seconds: far enough apart for the client to be connected again, whose
-/// first attempt meets machines without power and is repeated after a second.
+/// first attempt meets machines without power and is retried after a second.
 const CUTS: [u64; 3] = [2, 5, 8];
 
 /// How long before each cut the writers begin.

@@ -160,8 +160,8 @@ impl Stage {
         Ok(self.expect("a late copy of a prepare", &[("late-a", 1), ("late-b", 1)]).await?)
     }
 
-    /// A reservation that no coordinator holds meets a committed intent, and then holds up neither a get nor a write.
-    async fn reservation(&self) -> ClientResult {
+    /// A key lock that no coordinator holds meets a committed intent, and then holds up neither a get nor a write.
+    async fn key_lock(&self) -> ClientResult {
         let (mut own, _) = self.prepared(vec![add("reserved")]).await?;
         assert!(self.commits(&mut own).await?);
         let mut rival = self.transaction(vec![add("reserved")]);
@@ -286,7 +286,7 @@ pub fn executions(seed: u64) -> Simulation {
         let stage = Stage::new(cluster, 3).await?;
         stage.aborts().await?;
         stage.late_prepare().await?;
-        stage.reservation().await?;
+        stage.key_lock().await?;
         stage.write_skew().await?;
         stage.unresolved_commit().await?;
         stage.retries().await?;
@@ -300,7 +300,7 @@ pub fn stuck_intent(seed: u64) -> Simulation {
         .client("coordinator", async |cluster| Stage::new(cluster, 3).await?.stuck_intent().await)
 }
 
-/// While the clock of a single node is two hours ahead, coordinators abandon a commit, a prepare and a reservation. No
+/// While the clock of a single node is two hours ahead, coordinators abandon a commit, a prepare and a key lock. No
 /// request meets their keys.
 pub fn postdated_intents(seed: u64) -> Simulation {
     let abandon = async |cluster: Cluster| -> ClientResult {

@@ -1,4 +1,4 @@
-//! The lives of a client: its code begins anew when its process was killed.
+//! The incarnations of a client: its code begins anew when its process was killed.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -18,11 +18,11 @@ use crate::trace::now;
 /// The code of a client. It starts with the cluster, and again when the client was killed.
 pub(crate) type ClientCode = Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ClientResult>>;
 
-/// In so many turns of its host the tasks of a life have ended: those it has spawned, and those
+/// In so many turns of its host the tasks of an incarnation have ended: those it has spawned, and those
 /// that these have.
 const TURNS_TO_DIE: u32 = 8;
 
-/// The lives of a client on one host, each under a name of its own: who begins anew draws other
+/// The incarnations of a client on one host, each under a name of its own: who begins anew draws other
 /// random numbers.
 pub(crate) struct Incarnations {
     cluster: Cluster,
@@ -31,12 +31,12 @@ pub(crate) struct Incarnations {
     killer: Killer,
 }
 
-/// Who can end a life.
+/// Who can end an incarnation.
 #[derive(Clone, Default)]
 pub(crate) struct Killer(Rc<Notify>);
 
 impl Killer {
-    /// The life ends the next time that its host runs.
+    /// The incarnation ends the next time that its host runs.
     pub(crate) fn kill(&self) {
         self.0.notify_one();
     }
@@ -47,7 +47,7 @@ impl Incarnations {
         Self { cluster, code, begun: Cell::new(0), killer }
     }
 
-    /// The next life. An error or a panic ends it, and fails the run; the run goes on, so that all
+    /// The next incarnation. An error or a panic ends it, and fails the run; the run goes on, so that all
     /// else is judged too.
     pub(crate) fn next(&self) -> impl Future<Output = turmoil::Result> + use<> {
         let (cluster, killer) = (self.named(), self.killer.clone());
@@ -75,7 +75,7 @@ impl Incarnations {
     }
 }
 
-/// A life ends here, and not with its runtime: that one drops tasks in an order which no seed
+/// An incarnation ends here, and not with its runtime: that one drops tasks in an order which no seed
 /// gives, and so would close their sockets.
 async fn die(cluster: &Cluster, life: impl Future) {
     cluster.history.borrow_mut().dying = Some(now());
@@ -87,7 +87,7 @@ async fn die(cluster: &Cluster, life: impl Future) {
     cluster.history.borrow_mut().dying = None;
 }
 
-/// What a life has left running ends as well. All that it gives up is given up at that time: what
+/// What an incarnation has left running ends as well. All that it gives up is given up at that time: what
 /// is dropped with its runtime has no clock any more but the machine's.
 pub(crate) fn drop_remaining_tasks(history: &SharedHistory, at: Duration, act: impl FnOnce()) {
     history.borrow_mut().dying = Some(at);

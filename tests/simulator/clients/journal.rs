@@ -1,5 +1,5 @@
 //! What workers keep of their writes until their outcomes are known, as a client does on its own
-//! disk: its next life sends them again under the same request ids.
+//! disk: its next incarnation sends them again under the same request ids.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl WriteJournal {
         self.0.borrow_mut().insert(worker, drafts.to_vec());
     }
 
-    /// What an earlier life of a worker has left, and may have sent.
+    /// What an earlier incarnation of a worker has left, and may have sent.
     pub(super) fn left(&self, worker: u64) -> Vec<PendingWrite> {
         let mut left = self.0.borrow().get(&worker).cloned().unwrap_or_default();
         left.iter_mut().for_each(|draft| draft.repeated = true);

@@ -35,7 +35,7 @@ pub enum RetryPolicy {
 /// A host of workers: a load for a cluster at these times, on `default` and on buckets with these
 /// policies, which it creates. Each worker knows what it has read and written; some always hand in
 /// their latest context, others sometimes none or a wrong one. What some have begun to put their next
-/// life sends again, as the notebook has it.
+/// incarnation sends again, as the notebook has it.
 pub async fn work(
     cluster: Cluster,
     retry_policy: RetryPolicy,

@@ -45,7 +45,7 @@ impl Worker {
         (!blind).then(|| self.draft(place, known))
     }
 
-    /// Sends again what an earlier life has not finished, before anything else.
+    /// Sends again what an earlier incarnation has not finished, before anything else.
     pub(super) async fn take_up(&mut self) {
         let left = self.journal.as_ref().map(|book| book.left(self.number));
         let Some(drafts) = left.filter(|drafts| !drafts.is_empty()) else {

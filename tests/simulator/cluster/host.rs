@@ -4,7 +4,7 @@ use super::node::{NodeEnvironment, run};
 use super::stranger;
 use crate::network::Outage;
 
-/// One life of a node, until it is crashed; or none, on a machine that runs without its node.
+/// One incarnation of a node, until it is crashed; or none, on a machine that runs without its node.
 pub async fn live(around: NodeEnvironment) -> turmoil::Result {
     let around = match around.wires.outages().of(&around.host) {
         None => around,

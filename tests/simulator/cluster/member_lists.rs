@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use cartwheel::node::NodeId;
 use cartwheel_actors::Members;
 
-/// The member list of each node, in its newest life.
+/// The member list of each node, in its newest incarnation.
 #[derive(Clone, Default)]
 pub struct MemberLists(Rc<RefCell<BTreeMap<u64, Members>>>);
 

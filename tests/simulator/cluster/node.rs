@@ -33,7 +33,7 @@ use crate::history::{Setting, SharedHistory};
 use crate::network::{SimulatedNetwork, Wires};
 use crate::trace::{Trace, now};
 
-/// In some lives a node keeps a few records in memory, in some none.
+/// In some incarnations a node keeps a few records in memory, in some none.
 const CACHE_BYTES_MAX: u64 = 4_000;
 
 /// The reason of a node that ends after a drain.
@@ -111,7 +111,7 @@ impl HostFacts for NoFacts {
 /// Changes what a node is configured to.
 pub type Configure = Rc<dyn Fn(&mut Config)>;
 
-/// What surrounds the lives of one node.
+/// What surrounds the incarnations of one node.
 #[derive(Clone)]
 pub struct NodeEnvironment {
     /// The name of the host that it lives on.
@@ -141,7 +141,7 @@ pub struct NodeEnvironment {
     pub addresses: Addresses,
 }
 
-/// One life of a node.
+/// One incarnation of a node.
 pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
     let life = format!("{} life {}", around.host, around.disk.next_opening());
     tokio::task::spawn_local(commit(Rc::clone(&around.disk), Dice::new(around.seed, &format!("{life} disk"))));

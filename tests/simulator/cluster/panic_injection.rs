@@ -12,7 +12,7 @@ use crate::trace::now;
 /// The shortest and the longest time between two panics in a node, in milliseconds.
 const PANIC_EVERY_MS: (u64, u64) = (200, 1_500);
 
-/// Once in so many times the same actor panics again, and sooner: what its earlier life has left
+/// Once in so many times the same actor panics again, and sooner: what its earlier incarnation has left
 /// is still on its way.
 const PANICS_PER_HASTE: u64 = 2;
 
@@ -34,7 +34,7 @@ const STEPS_MAX: u64 = 5;
 /// How long it may take for that.
 const STEPS_TAKE_MAX: Duration = Duration::from_millis(400);
 
-/// Makes actors of a life of a node panic, and counts whether as many start again.
+/// Makes actors of an incarnation of a node panic, and counts whether as many start again.
 pub(super) async fn inject_panics(node: &Node, life: &str, around: &NodeEnvironment) -> turmoil::Result {
     let mut panic_injection =
         PanicInjection { dice: Dice::new(around.seed, &format!("{life} panics")), node, life, around, planned: 0 };
@@ -56,7 +56,7 @@ pub(super) async fn inject_panics(node: &Node, life: &str, around: &NodeEnvironm
     }
 }
 
-/// The panics of a life of a node.
+/// The panics of an incarnation of a node.
 struct PanicInjection<'a> {
     dice: Dice,
     node: &'a Node,

@@ -1,6 +1,6 @@
 //! What a node runs on: a processor that may stand still, or be slow.
 //!
-//! All tasks of a life run in one set, which is polled here alone. While the node is paused nobody
+//! All tasks of an incarnation run in one set, which is polled here alone. While the node is paused nobody
 //! polls it: its timers end late, and what arrives waits in its sockets, as for a process that was
 //! stopped (`SIGSTOP`) or a virtual machine that moves. A slow node gets a turn only every so many
 //! milliseconds. Both clocks go on meanwhile.
@@ -49,7 +49,7 @@ impl Processor {
         self.0.turn_every.set(Duration::ZERO);
     }
 
-    /// Runs one life of the node, and whatever that spawns.
+    /// Runs one incarnation of the node, and whatever that spawns.
     pub async fn run(self, life: impl Future<Output = turmoil::Result> + 'static) -> turmoil::Result {
         let mut tasks = LocalSet::new();
         let mut life = tasks.spawn_local(life);
@@ -60,7 +60,7 @@ impl Processor {
                 ready!(sleep.as_mut().poll(context));
             }
             if !self.0.paused.get() {
-                // Some task is left as long as the life lasts.
+                // Some task is left as long as the incarnation lasts.
                 let _ = Pin::new(&mut tasks).poll(context);
             }
             rest = self.rest();

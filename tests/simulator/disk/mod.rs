@@ -308,7 +308,7 @@ impl DiskSnapshot {
     }
 
     /// The copy takes the place of the directory, which is kept as the copy: a second time, the
-    /// lives of both have gone on from one past. False if there is no copy.
+    /// incarnations of both have gone on from one past. False if there is no copy.
     pub fn swap_with_snapshot(&self, store: &MemoryStore) -> bool {
         let mut copy = self.0.borrow_mut();
         let Some(older) = copy.take() else {

@@ -169,7 +169,7 @@ impl FaultInjector {
         }
     }
 
-    /// Clients whose life has ended begin anew, without what they have left running.
+    /// Clients whose incarnation has ended begin anew, without what they have left running.
     pub(super) fn restart_clients(&mut self, sim: &mut Sim<'_>) {
         let killed = std::mem::take(&mut self.killed);
         let now = sim.elapsed();

@@ -40,7 +40,7 @@ pub fn a_reattached_shard_gets_only_the_completions_of_its_new_incarnation<S: Su
     for number in 0..20 {
         earlier.put(&key(number), b"value", any_durability(number));
     }
-    // The tickets of both lives are the same: a shard that was rebuilt counts anew.
+    // The tickets of both incarnations are the same: a shard that was rebuilt counts anew.
     let later = Shard::attach(&subject, 0, 1);
     let only = later.put(b"later", b"value", Durability::Synced);
     assert_eq!(later.wait_for(1), [Completion::Committed { ticket: only }]);

@@ -17,7 +17,7 @@ use super::Subject;
 const LOOKS: usize = 1000;
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
-/// One life of a shard.
+/// One incarnation of a shard.
 pub struct Shard<'a, S> {
     subject: &'a S,
     id: ShardId,

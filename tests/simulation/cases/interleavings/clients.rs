@@ -1,4 +1,4 @@
-//! Clients that call the register, repeat their attempts, and record what they are told.
+//! Clients that call the register, retry their attempts, and record what they are told.
 
 use std::time::Duration;
 

@@ -44,7 +44,7 @@ pub fn run(seed: u64) -> Result<usize, String> {
     match dice.below(8) {
         // An old copy is safe only while no other owner seems to be down (LIMITATIONS.md).
         0 => (faults, world.stalls) = (vec![Fault::RollBack], (3, 45)),
-        // Only an attempt that is seconds late can outlive the dedup entry of its repeat.
+        // Only an attempt that is seconds late can outlive the dedup entry of its retry.
         1 => (faults, world.stalls, load.until_us) = (Vec::new(), (1_000, 6_000), 7_000_000),
         _ => draw_network(&mut world),
     }

@@ -120,7 +120,7 @@ fn with_an_old_copy_after_a_purge(seed: u64) -> World {
     world
 }
 
-/// A client misses the reply to its increment, and repeats it after the dedup entry is purged.
+/// A client misses the reply to its increment, and retries it after the dedup entry is purged.
 pub fn repeat_after_a_purge(seed: u64) -> Result<usize, String> {
     let mut world = World::steered(Setting::TombstoneGc, seed);
     let increment = world.open_call(Add(1, None), Expects::Anything);

@@ -32,7 +32,7 @@ fn a_coordinator_that_lost_unsynced_writes_reuses_no_dot_after_its_restart() {
 }
 
 /// The copy is opened and mints; then the directory that it was copied from, which minted meanwhile
-/// as well: the lives of both have one past.
+/// as well: the incarnations of both have one past.
 #[test]
 fn a_cloned_data_directory_reuses_no_dot_of_the_original() {
     for seed in seeds() {

@@ -133,7 +133,7 @@ impl OpenWrite {
         self.recorder.retries == 0 && !self.recorder.forwards()
     }
 
-    /// Notes the dot of an acknowledged write, and the stamp under which it is kept. A repeated
+    /// Notes the dot of an acknowledged write, and the stamp under which it is kept. A retried
     /// answer has the stamp of all that the record has seen since.
     fn told(&self, key: &BucketKey, context: &Context, explain: Option<&Explain>) {
         let recorder = &self.recorder;
