@@ -404,7 +404,7 @@ impl<C> Coordinator<C> {
         self.end_step(id, now, effects);
     }
 
-    /// Frees the memory that an operation no longer needs, and starts the write of a request that reads first after its read.
+    /// Frees the memory that an operation no longer needs, and starts the write that has waited for its read.
     fn end_step(&mut self, id: OperationId, now: Moment, effects: &mut Vec<Effect<C>>) {
         let Some(operation) = self.operations.get_mut(id) else {
             return;
@@ -421,7 +421,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Starts the write of a request that reads first whose read is over.
+    /// Starts the second half of a read-then-write request, unless the read has used up the request's time.
     fn write(&mut self, next: NextWrite<C>, now: Moment, effects: &mut Vec<Effect<C>>) {
         let NextWrite { mut common, write } = next;
         if common.deadline <= now

@@ -133,7 +133,7 @@ impl Collector {
         if ended.passed.is_empty() && ended.failed.is_empty() {
             return None;
         }
-        let closed = self.closing.round_ended(&ended.passed, self.in_use_elsewhere(ring, list));
+        let closed = self.closing.round_ended(&ended.passed, self.oldest_open_elsewhere(ring, list));
         let current = own_origins.iter().map(|origin| origin.tag().drawn_in()).max();
         let next_generation =
             current.and_then(|current| next_if_full(current, &ended.passed, self.generation_origins, ring.layout()));
@@ -142,9 +142,12 @@ impl Collector {
         Some(GcRound { closed, own_origins, oldest_open, next_generation })
     }
 
-    /// The oldest generation that the other members keep open, by gossip. In a large cluster the GC rounds of a slice ask
-    /// only its holders, but a layout change can give the slice to any member. Only later rounds count for a closing.
-    fn in_use_elsewhere(&self, ring: &Ring, list: &MemberList) -> Generation {
+    /// The oldest generation of origins that another member may still use, according to gossip.
+    ///
+    /// In a large cluster, the GC rounds of a slice ask only the slice's holders, but a layout change can give the
+    /// slice to any member. A round therefore counts towards closing a generation only if all members have left that
+    /// generation. In a small cluster the rounds ask every member, so the result is `Generation::LAST`: no limit.
+    fn oldest_open_elsewhere(&self, ring: &Ring, list: &MemberList) -> Generation {
         let mut oldest = Generation::LAST;
         if ring.layout().is_large() {
             for member in ring.layout().members().iter().filter(|member| member.node != self.node) {

@@ -99,11 +99,11 @@ impl OriginClosing {
     }
 
     /// Notes that these slices have passed a GC round. Returns the closed origins, as clocks that cover all their dots.
-    /// The generations from `in_use_elsewhere` on stay open for the members that no round asks.
-    pub fn round_ended(&mut self, slices: &SliceClocks, in_use_elsewhere: Generation) -> SliceClocks {
+    /// The generations from `oldest_open_elsewhere` on stay open for the members that no round asks.
+    pub fn round_ended(&mut self, slices: &SliceClocks, oldest_open_elsewhere: Generation) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
         self.passed.retain(|&(slice, closable), passed| {
-            if matches!(closable, Closable::GenerationsBefore(oldest_open) if oldest_open > in_use_elsewhere) {
+            if matches!(closable, Closable::GenerationsBefore(oldest_open) if oldest_open > oldest_open_elsewhere) {
                 return false;
             }
             *passed += u8::from(slices.contains_key(&slice));
@@ -114,7 +114,7 @@ impl OriginClosing {
             !is_closed
         });
         let own = self.own.iter().map(|origin| closable_before(origin.tag().drawn_in())).min();
-        let oldest_open = own.unwrap_or_default().min(in_use_elsewhere);
+        let oldest_open = own.unwrap_or_default().min(oldest_open_elsewhere);
         for (slice, clock) in slices {
             let generations = (clock.oldest_open() < oldest_open).then_some(Closable::GenerationsBefore(oldest_open));
             let awaited = self.awaited.remove(slice).unwrap_or_default();
@@ -170,13 +170,13 @@ mod tests {
         oldest_open_beside(Generation::LAST, generations)
     }
 
-    fn oldest_open_beside(in_use_elsewhere: Generation, generations: impl Fn(u16) -> (u16, u16)) -> Vec<u16> {
+    fn oldest_open_beside(oldest_open_elsewhere: Generation, generations: impl Fn(u16) -> (u16, u16)) -> Vec<u16> {
         let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
         let round = |round| {
             let (own, peer) = generations(round);
             let (own, peer) = (Origin::new(1, GenerationTag(own)), Origin::new(2, GenerationTag(peer)));
             closing.exchanged(&Exchanged { own_origins: vec![own], origins: vec![peer], ..Exchanged::default() });
-            closing.round_ended(&slices, in_use_elsewhere).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
+            closing.round_ended(&slices, oldest_open_elsewhere).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
         };
         (0..6).map(round).collect()
     }

@@ -162,14 +162,18 @@ impl Descent {
         self.differing.len() - same.count()
     }
 
-    /// Removes and returns the last leaves of the list. A step ends at a boundary of the widest subtrees that fit into
-    /// the step, and reads no wider subtree: otherwise the next step would read the same records again.
+    /// Removes the leaves of the next step, at most `max`, from the end of the list.
+    ///
+    /// The step reads whole subtrees of the greatest width that fits into `max`. If the limit would split the leaves of
+    /// such a subtree, they all wait for the next step: otherwise both steps would read the subtree's records.
     fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
         let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
-        let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
-        let (left, run) = self.differing.split_at(self.run_start(max));
-        let cut = run.iter().take_while(|leaf| left.last().map(group) == Some(group(leaf)));
-        let first = left.len() + cut.count().min(run.len() - 1);
+        let subtree_of = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
+        let (remaining, candidates) = self.differing.split_at(self.run_start(max));
+        let split_subtree = remaining.last().map(subtree_of);
+        let postponed = candidates.iter().take_while(|leaf| split_subtree == Some(subtree_of(leaf))).count();
+        // A step takes at least one leaf, so that the exchange advances.
+        let first = remaining.len() + postponed.min(candidates.len() - 1);
         gathered(self.differing.split_off(first), width, &self.long)
     }
 

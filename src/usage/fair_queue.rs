@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_requests_leave_the_queue_with_their_turns() {
+    fn the_queue_skips_users_and_connections_whose_requests_have_all_expired() {
         let mut queue = FairQueue::default();
         for (user, connection, deadline) in [("ann", 1, 1), ("bob", 2, 2), ("bob", 3, 3), ("bob", 3, 9)] {
             queue.push(flow(user, connection), deadline);

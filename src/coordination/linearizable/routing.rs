@@ -86,7 +86,7 @@ impl<C> Coordinator<C> {
         if is_from_owner || request.is_relayed || failpoints::is_planted(PlantedBug::PreemptAcrossACutLink) {
             return None;
         }
-        // The write has waited for a stall, and a second link to the proposer has just stalled. A third may follow.
+        // The sender's link to the proposer has stalled, and now this node's. The relay's link may be the next.
         let is_new_stall =
             self.peers.is_linked(proposer) && !self.peers.detector.ranking.slow_since.contains_key(&proposer);
         if is_new_stall && request.forwarded_by.is_some() && request.operation.is_retry {
