@@ -20,6 +20,7 @@ use crate::signature::Signature;
 /// DynamoDB's limit of a request.
 pub const BODY_LEN_MAX: usize = 16 * 1024 * 1024;
 
+/// The client chooses the region in a scope, so the cache of signing keys needs a bound.
 const SIGNING_KEYS_MAX: usize = 1024;
 
 thread_local! {
@@ -62,6 +63,7 @@ async fn by_signature(
         error
     };
     let signature = Signature::of(head).map_err(refused)?;
+    // These checks and the access key come before the body, so a stranger without a key id gets no buffer.
     signature.check(head, gateway.time()).map_err(refused)?;
     let Some((user, secrets)) = gateway.access_key(signature.access_key).await.map_err(translated)? else {
         let message =
@@ -69,8 +71,10 @@ async fn by_signature(
         return Err(refused(Error::new(ErrorName::UnrecognizedClient, message)));
     };
     let known = known_caller(peer, &user);
+    // The signature covers the body, so the body is read before the sender is proven, and some account must pay.
     let account = known.as_ref().map_or_else(|| gateway.account_of(peer.address), |caller| caller.account().clone());
     let body = body::read(&account, body, BODY_LEN_MAX).await.map_err(unreadable)?;
+    // While the cluster secret changes, an access key has a secret for each accepted cluster secret.
     let keys = Vec::from_iter(secrets.iter().map(|secret| signing_key(&signature, secret)));
     if !signature.is_by(&keys, head, &body) {
         let message = "The request signature we calculated does not match the signature you provided. Check the secret access key, and that no proxy changes the signed headers.";

@@ -49,6 +49,7 @@ impl Service for Port {
     fn respond<'a>(&'a self, peer: &'a Peer, request: Request<Incoming>) -> LocalBoxFuture<'a, Response> {
         Box::pin(async move {
             let (head, mut body) = request.into_parts();
+            // Signatures are verified only for `POST /` without a query, so no other request may reach an operation.
             if head.method != Method::POST || head.uri.path() != "/" || head.uri.query().is_some() {
                 return self.probe(&head);
             }
@@ -57,6 +58,7 @@ impl Service for Port {
                 Err(error) => (None, Err(error)),
             };
             self.count(operation_of(&head), reply.as_ref().err());
+            // A refused request may leave its body unread, and the connection can't be reused before that is consumed.
             let is_read = caller.is_some() || body::discard(&mut body, 2 * BODY_LEN_MAX).await;
             let mut response = self.response(caller, reply);
             if !is_read {
@@ -84,6 +86,7 @@ impl Port {
         let operation = operation_of(head);
         let invocation = Invocation::of(&head.headers, caller.principal(), operation, body);
         let mut invocation = invocation.unwrap_or_else(|| Invocation::single(self.gateway.request_id()));
+        // If this node has refused the earlier attempts without effect, the retry can run as a first attempt.
         if invocation.is_retry && self.refused.lock().take_predecessor(invocation) {
             invocation.is_retry = false;
         }

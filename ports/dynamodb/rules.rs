@@ -17,6 +17,7 @@ use crate::keys::{entry_keys, item_key};
 /// DynamoDB ignores an expiry that is more than five years old, which is likely no time at all.
 const EXPIRY_AGE_MAX_MS: u64 = 5 * 365 * 24 * 3600 * 1000;
 
+/// MessagePack never uses the byte 0xc1, so no encoded `WriteOutcome` equals these bytes.
 const MISFIT: &[u8] = b"\xc1misfit";
 
 /// The body of a write that only derives the expiry of an item again, after a change of the table's time to live.

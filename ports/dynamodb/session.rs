@@ -143,6 +143,7 @@ impl<'a> Session<'a> {
             {
                 return vec![Err(error); sent.len()];
             }
+            // Only the first attempt counts against the rate limit: the client has sent one request.
             let has_token = self.has_token || attempts.iter().any(|attempt| attempt.kind != AttemptKind::First);
             self.gateway.send_attempts(&self.caller, &self.held, sent.into_iter(), has_token, DEFAULT_TIMEOUT).await
         };

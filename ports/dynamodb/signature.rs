@@ -59,6 +59,7 @@ impl<'a> Signature<'a> {
         {
             return Err(incomplete("'SignedHeaders' must be distinct, in lower case and sorted"));
         }
+        // `x-amz-target` names the operation: unsigned, it would let a signed body be replayed as another operation.
         for name in ["host", "x-amz-target"] {
             if !self.signed_headers.split(';').any(|signed| signed == name) {
                 return Err(incomplete(&format!("'{name}' must be a 'SignedHeader' in the AWS Authorization")));

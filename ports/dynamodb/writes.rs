@@ -51,6 +51,7 @@ pub async fn write(
     for (table, write) in writes {
         let operation = Operation::WriteItem { write: write.encode().into(), is_retry: invocation.is_retry };
         let put = session.put(&table.name, key_of(table, write.key()), operation);
+        // All attempts of an SDK's call share this id, by which the item recognizes a retry at any node.
         puts.push(KeyRequest::Put(Put { request: invocation.request, ..put }));
     }
     let mut updates = IndexUpdates::default();
@@ -98,6 +99,7 @@ pub async fn transact(
     let transact = Transact { items, request };
     check_stored_bytes(session, &transact).await?;
     let TransactionOutcome { committed, item_replies } = decide(session, transact, canonical_digest).await;
+    // A retry that is answered from the transaction record prepares no item, and so has no replies.
     let is_replayed = item_replies.is_empty();
     let mut outcomes = vec![None; writes.len()];
     let mut entries = vec![None; writes.len()];
@@ -134,6 +136,7 @@ pub async fn transact(
 /// Refuses a transaction whose stored items are over the limit of a transaction. Each Prepare writes its whole item, so a
 /// small request for large items would time out.
 async fn check_stored_bytes(session: &Session<'_>, transact: &Transact) -> Result<(), RequestError> {
+    // So few items can't exceed the limit, whatever their sizes, so most transactions need no extra read.
     if transact.items.len() * MAX_ITEM_BYTES <= TRANSACTION_BYTES_MAX {
         return Ok(());
     }
@@ -195,6 +198,7 @@ async fn reasons(
             }
         });
     }
+    // The item may have changed since it failed, but a cancellation must still name its cause.
     if let Some(reason) = reasons.get_mut(failed)
         && reason.is_done()
     {

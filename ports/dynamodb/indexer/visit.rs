@@ -87,6 +87,7 @@ pub async fn visit(
     let followed = visit.follow().await;
     let outcome = Delivered { tried: visit.records, delivered: visit.records };
     permit.finish(StepReport { outcome, bytes: visit.bytes as u64, delay_factor: 1, ..StepReport::default() });
+    // Only now, so that the scheduler also counts the work of a failed step.
     let followed = followed?;
     Ok(Visited { swept, is_active: followed.is_active || visit.has_met_moves, ..followed })
 }
@@ -110,6 +111,7 @@ impl Visit<'_> {
         }
         self.index(&watched.events).await?;
         self.derive_expiries(&watched.events).await?;
+        // The cursor advances only after the page is indexed, so a failure reads the page again.
         position.cursor = watched.cursor;
         self.progress.position = Some(position.clone());
         if watched.is_caught_up
@@ -154,6 +156,7 @@ impl Visit<'_> {
             self.session.put(TABLES_BUCKET, self.position_key(), Operation::store(position.encode(), Bytes::new()));
         let put = Put { expiry: Some(Expiry::After(retention_ms)), ..put };
         self.session.send(vec![KeyRequest::Put(put)]).await.remove(0)?;
+        // An idle table stores its position too, well before the stored one expires.
         self.progress.store_at = Instant::now() + Duration::from_millis(retention_ms / 4);
         Ok(())
     }

@@ -8,6 +8,7 @@ use cartwheel_wire::table::KeyType;
 
 use crate::number::Number;
 
+/// DynamoDB's limit of an item.
 pub const MAX_ITEM_BYTES: usize = 400 * 1024;
 /// An attribute of an item is at level 1.
 pub const MAX_LEVELS: usize = 32;

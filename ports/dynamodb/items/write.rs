@@ -101,6 +101,7 @@ impl ItemWrite {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
+        // Any client can send these bytes as `WriteItem`, without the checks of the port.
         let write: Self = unpack(bytes)?;
         if !write.has_cheap_names() {
             return None;
@@ -142,6 +143,7 @@ impl ItemWrite {
     }
 
     fn try_apply(&self, old: Option<&Item>, schema: &TableSchema) -> Result<(Effect, WriteOutcome), Invalid> {
+        // Before the condition, so that an invalid write gets the same error whatever the old item is.
         self.check(schema)?;
         if !self.condition.holds(old.unwrap_or(&Item::new()), &self.constants, &mut 0)? {
             let old = if self.returns.old_on_failure { old.cloned() } else { None };

@@ -83,6 +83,7 @@ impl Converter<'_> {
             // Redis casts as x86 does.
             Value::Number(number) if number.abs() < i64::MAX as f64 => Reply::Integer(number as i64),
             Value::Number(_) => Reply::Integer(i64::MIN),
+            // A table may contain itself.
             Value::Table(_) if depth == DEPTH_MAX => Reply::Error("ERR reached lua stack limit".into()),
             Value::Table(table) => match leaf_of(&table)? {
                 Some(leaf) => leaf,

@@ -53,6 +53,7 @@ impl LuaInterpreter {
     ) -> Result<T, ScriptLimit> {
         // Only a lack of memory could fail the setup.
         let new = |collector| Machine::new(collector).map_err(|_| ScriptLimit::Memory);
+        // Only runs on a shard use the kept machine, and count against the shard's share of time.
         if budget.limits != ScriptLimits::ON_A_SHARD {
             budget.spend(0, (self.clock)())?;
             return work(&mut new(Collector::Always)?, budget);

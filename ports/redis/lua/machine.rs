@@ -49,6 +49,7 @@ struct Compiled {
 
 impl Machine {
     pub fn new(collector: Collector) -> Result<Self> {
+        // Without `io`, `os`, `package` and `debug`, by which a script could leave the sandbox.
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let native = lua.create_table()?;
         native.raw_set("caught", lua.create_function(run::caught)?)?;
@@ -121,6 +122,7 @@ impl Machine {
         work: impl FnOnce(&mut Self) -> Result<T>,
     ) -> std::result::Result<T, Stop> {
         self.lua.set_app_data(Run {
+            // A script may run several times for one call, and must draw the same numbers each time.
             random: keys.seed(),
             keys: std::mem::take(keys),
             budget: *budget,
@@ -138,6 +140,7 @@ impl Machine {
         if let Some(run) = self.lua.remove_app_data::<Run>() {
             (*keys, *budget, stop) = (run.keys, run.budget, run.stop);
         }
+        // A stop wins over the outcome, since the error that it has raised does not say which limit was reached.
         match (stop, outcome) {
             (Some(stop), _) => Err(stop),
             (None, Ok(result)) => Ok(result),
@@ -160,6 +163,7 @@ impl Machine {
         match self.compile.call((self.lua.create_string(code)?, SCRIPT_NAME))? {
             (Value::Function(function), _) => {
                 let compiled = Compiled { function, is_read_only };
+                // A copy, since a slice would keep the whole buffer of its request alive.
                 self.compiled.insert(Bytes::copy_from_slice(text), compiled.clone());
                 Ok(Ok(compiled))
             }
@@ -200,6 +204,7 @@ fn code_of(text: &[u8]) -> std::result::Result<(&[u8], bool), Failure> {
     if text.len() > REDIS_SCRIPT_LEN_MAX {
         return Err(format!("ERR a script of {} bytes is over the limit of {REDIS_SCRIPT_LEN_MAX}", text.len()).into());
     }
+    // Lua loads a chunk with this first byte as bytecode, and crafted bytecode can corrupt its memory.
     if text.starts_with(b"\x1b") {
         return Err("ERR Error compiling script (new function): a script must be text, not bytecode".into());
     }
@@ -224,5 +229,6 @@ fn code_of(text: &[u8]) -> std::result::Result<(&[u8], bool), Failure> {
             }
         }
     }
+    // The code keeps the first line's newline, so errors have the line numbers of the whole script.
     Ok((&text[end..], is_read_only))
 }

@@ -67,10 +67,12 @@ fn command(Arguments { lua, values }: &Arguments<'_>) -> Result<Reply> {
     for value in values {
         let word = match (value, number_of(value)) {
             (Value::String(text), _) => Bytes::copy_from_slice(&text.as_bytes()),
+            // Adding zero turns -0 into 0.
             (_, Some(number)) => double_text(number + 0.0).into(),
             _ => return Ok(Reply::Error("ERR Command arguments must be strings or integers".into())),
         };
         len += word.len();
+        // Checked for each word: one string may be passed many times, and its copies are outside Lua's heap.
         check_len(lua, len)?;
         words.push(word);
     }
@@ -80,6 +82,7 @@ fn command(Arguments { lua, values }: &Arguments<'_>) -> Result<Reply> {
     if run.keys.excess.is_some() {
         return Err(run.stop(Stop::ExcessKey));
     }
+    // `spend` borrows the run too.
     drop(run);
     spend(lua, values.len())?;
     Ok(reply)

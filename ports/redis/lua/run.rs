@@ -79,6 +79,7 @@ impl Run {
 pub fn spend(lua: &Lua, steps: usize) -> Result<()> {
     let mut run = Run::of(lua)?;
     let now = (run.clock)();
+    // A stopped run fails again at each step, so a script gains nothing by catching the error.
     match (run.stop, run.budget.spend(steps as u64, now)) {
         (Some(stop), _) => Err(run.stop(stop)),
         (None, Err(limit)) => Err(run.stop(Stop::Limit(limit))),

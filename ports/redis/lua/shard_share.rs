@@ -22,6 +22,7 @@ pub struct ShardShare {
 impl ShardShare {
     /// Shortens the budget of a script that begins `now`, if scripts have had their share.
     pub fn limit(&mut self, budget: &mut ScriptBudget, now: Moment) {
+        // Scripts may take half of the thread, so half of the elapsed time pays off the excess.
         self.excess = self.excess.saturating_sub(now.since(self.counted) / 2);
         self.counted = now;
         if self.excess > BURST {

@@ -31,6 +31,7 @@ fn check_lengths(arguments: Arguments<'_>) -> Result<()> {
 fn rep(arguments: Arguments<'_>) -> Result<LuaString> {
     let text = arguments.string(0)?.as_bytes();
     let count = usize::try_from(arguments.integer(1)?).unwrap_or(0);
+    // Before the string is built: Lua's allocator does not see Rust's heap.
     check_len(arguments.lua, text.len().saturating_mul(count))?;
     arguments.lua.create_string(text.repeat(if text.is_empty() { 0 } else { count }))
 }
