@@ -176,6 +176,15 @@ class Cluster:
         self.nodes[node] = Process(command, self.directory / f"node-{node}.log", cwd=self.directory)
         return self.nodes[node]
 
+    def start_in_vain(self, node: int) -> tuple[int, str]:
+        """Starts a node that must exit by itself, and returns its exit code and its output."""
+        log = self.directory / f"node-{node}.log"
+        earlier = log.stat().st_size if log.exists() else 0
+        self.start(node)
+        with self.nodes.pop(node) as process:
+            require(f"node {node} exits", lambda: process.child.poll() is not None, START_SECONDS)
+        return process.child.returncode, log.read_bytes()[earlier:].decode(errors="replace")
+
     def stop(self, node: int) -> None:
         """Sends SIGTERM, and waits until the node has drained and exited without an error."""
         self.nodes[node].check()
@@ -225,6 +234,10 @@ class Cluster:
             return False
         replied = [status for status in statuses if status and status["rebuild"] is None]
         return len(replied) == len(self.nodes)
+
+    def active_version(self, node: int) -> int:
+        """The cluster version that a node knows to be active."""
+        return self.ask("cluster", "status", "--endpoint", self.address(node))["version"]
 
     def view(self) -> tuple[int, int]:
         """The epoch and the phase of the layout."""

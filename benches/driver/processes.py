@@ -1,6 +1,7 @@
 """Processes of the benchmark: their start and end, their ports, and what they consume."""
 
 import ctypes
+import hashlib
 import os
 import random
 import signal
@@ -133,6 +134,20 @@ def disk_bytes(directory: Path) -> int:
                 # Neither preallocated blocks nor holes are data.
                 total += min(stat.st_size, stat.st_blocks * 512)
     return total
+
+
+def snapshot(directory: Path) -> dict[Path, tuple[int, bytes | None]]:
+    """The time of the last change of a directory and of all in it, and the hash of each file."""
+
+    def digest(path: Path) -> bytes:
+        hashed = hashlib.sha256()
+        with path.open("rb") as file:
+            while chunk := file.read(1 << 20):
+                hashed.update(chunk)
+        return hashed.digest()
+
+    paths = [directory, *directory.rglob("*")]
+    return {path: (path.stat().st_mtime_ns, digest(path) if path.is_file() else None) for path in paths}
 
 
 @contextmanager

@@ -3,18 +3,23 @@
 import contextlib
 import os
 import re
+import tarfile
 import time
 from pathlib import Path
 
 import boto3
 from cartwheel_client import Client, Tls
 from driver.cluster import Build, Cluster
-from driver.processes import Failure
+from driver.processes import Failure, require
 from wire import Connection
 
 HERE = Path(__file__).resolve().parent
 GOLDEN = HERE.parent / "golden"
 PROGRAM = Path(os.environ.get("CARTWHEEL", HERE.parents[1] / "target/debug/cartwheel")).resolve()
+# The cluster version of each release.
+RELEASES = {"1.0": 1, "1.1": 2}
+# The parts of an archive that are data directories.
+DIRECTORIES = ["data", "cluster"]
 PATIENCE = 120
 PASSWORD = "the password of ada"
 ORIGINAL_ID, OTHER_ID = "10" * 16, "20" * 16
@@ -32,6 +37,12 @@ id = "{id}"
 secret = "00112233445566778899aabbccddeeff"
 members = [{{ id = 1, client = "127.0.0.1:{port}", bridge = "127.0.0.1:{bridge}" }}]
 """
+
+
+def extract(name, directory):
+    with tarfile.open(HERE / f"{name}.tar.xz") as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(directory)
 
 
 def founding(version):
@@ -54,11 +65,17 @@ def until(cluster, node, command, is_wanted=lambda output: True):
         time.sleep(0.1)
 
 
+def activate(cluster, version):
+    """Returns once each node has marked its directory with the version."""
+    until(cluster, 1, "cluster upgrade --yes")
+    marks = [cluster.data(node) / f"cartwheel.version-{version}" for node in cluster.founders]
+    require("all nodes have the version", lambda: all(mark.exists() for mark in marks), PATIENCE)
+
+
 class Node(Cluster):
     def __init__(self, directory, cluster_id, version):
         dynamodb = ("listen.dynamodb=",) if version >= 2 else ()
         super().__init__(Build("current", PROGRAM, founding(version) + dynamodb), directory, 1, has_tls=True)
-        self.founding_version = version
         self.id, self.port = cluster_id, self.ports[1]
 
     def config(self, node):

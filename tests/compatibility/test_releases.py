@@ -1,20 +1,23 @@
 """This program reads the data directory, backups, exports and messages of every release; see freeze.py."""
 
+import contextlib
 import re
 import shutil
-import tarfile
 
 import pytest
 from cartwheel_client import Forbidden, StaleCursor
+from driver.cluster import Build
+from driver.processes import snapshot
 
 import contents
 import contents_v2
 import table
 from cluster import ThreeNodes
-from node import GOLDEN, HERE, ORIGINAL_ID, OTHER_ID, PASSWORD, Node, until
+from node import DIRECTORIES, GOLDEN, ORIGINAL_ID, OTHER_ID, PASSWORD, PROGRAM, RELEASES, Node, activate, extract, until
 
-# The cluster version of each release.
-RELEASES = {"1.0": 1, "1.1": 2}
+# The oldest cluster version in which this program is a node.
+OLDEST = 2
+ADVICE = "run release 1.1 on all nodes, then `cartwheel cluster upgrade`"
 
 
 @pytest.fixture(params=RELEASES)
@@ -24,16 +27,24 @@ def release_name(request):
 
 @pytest.fixture
 def version(release_name):
+    """The founding version, which decides the configuration and the contents."""
     return RELEASES[release_name]
 
 
 @pytest.fixture
 def release(release_name, tmp_path):
-    """A directory with the fixtures of a release."""
-    with tarfile.open(HERE / f"{release_name}.tar.xz") as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(tmp_path)
+    """A directory with the fixtures of a release. The data directories of 1.0 have passed through 1.1."""
+    extract(release_name, tmp_path)
+    if release_name == "1.0":
+        for part in DIRECTORIES:
+            shutil.rmtree(tmp_path / part)
+        extract("1.0-via-1.1", tmp_path)
     return tmp_path
+
+
+@pytest.fixture(scope="module")
+def newest():
+    return Build("current", PROGRAM).cluster_version()
 
 
 @pytest.fixture
@@ -44,10 +55,10 @@ def empty_node(release, version):
         yield node
 
 
-def check_keys(node):
+def check_keys(node, version):
     with node.client() as client, node.redis() as redis:
         contents.check(client, redis)
-        if node.founding_version >= 2:
+        if version >= 2:
             contents_v2.check(client, redis)
 
 
@@ -69,15 +80,77 @@ def check_users(node):
             ada.bucket("files").get("a")
 
 
+def check_transactions(node):
+    """Release 1.0 had no bucket of transaction records: an activation or a restore brings it."""
+    assert "@transactions.3" in [bucket["name"] for bucket in node.ask("bucket", "list")]
+    with node.redis() as redis:
+        assert redis.pipeline("RENAME string renamed", "GET renamed") == ["OK", b"text"]
+
+
+def check_restored(node, release, version):
+    check_keys(node, version)
+    check_users(node)
+    if version >= 2:
+        check_script_and_table(node, release, is_restored=True)
+    check_transactions(node)
+
+
+def test_the_data_directories_of_cluster_version_1_are_refused_and_stay_untouched(tmp_path):
+    extract("1.0", tmp_path)
+    for cluster in (Node(tmp_path, ORIGINAL_ID, 1), ThreeNodes(tmp_path / "cluster", 1)):
+        for node in cluster.founders:
+            before = snapshot(cluster.data(node))
+            code, output = cluster.start_in_vain(node)
+            assert code == 2, f"systemd would start it again: {output}"
+            assert "cluster version 1 is active, and this program needs version 2" in output and ADVICE in output
+            assert snapshot(cluster.data(node)) == before
+
+
+@pytest.mark.parametrize("settings", [(), ("cluster.founding_version=1",)], ids=["default", "explicit"])
+def test_a_new_cluster_with_an_old_configuration_begins_at_version_2_and_activates_the_newest(
+    tmp_path, newest, settings
+):
+    cluster = ThreeNodes(tmp_path, 1)
+    cluster.build = Build("current", PROGRAM, settings)
+
+    @contextlib.contextmanager
+    def serving(version):
+        with cluster.serving(1), cluster.serving(2), cluster.serving(3):
+            until(cluster, 1, "health")
+            assert [cluster.active_version(node) for node in cluster.founders] == [version] * 3
+            yield
+
+    with serving(OLDEST):
+        until(cluster, 1, "put default key value -w 3")
+    with serving(OLDEST):
+        activate(cluster, newest)
+    with serving(newest):
+        until(cluster, 3, "get default key -r 3", lambda output: "value" in output)
+
+
 def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release, version):
     node = Node(release, ORIGINAL_ID, version)
     with node.serving(), node.client() as client:
-        check_keys(node)
+        check_keys(node, version)
         check_users(node)
         if version >= 2:
             check_script_and_table(node, release, is_restored=False)
         client.bucket("carts").put("siblings", b"merged", context=(release / "context").read_bytes())
         assert client.bucket("carts").get("siblings").values == [b"merged"]
+        check_transactions(node)
+
+
+def test_an_old_data_directory_keeps_its_contents_through_the_activation(release, version, newest):
+    node = Node(release, ORIGINAL_ID, version)
+    with node.serving():
+        assert node.active_version(1) == max(version, OLDEST)
+        activate(node, newest)
+    with node.serving():
+        assert node.active_version(1) == newest
+        check_keys(node, version)
+        check_users(node)
+        if version >= 2:
+            check_script_and_table(node, release, is_restored=False)
 
 
 def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release, version):
@@ -104,18 +177,24 @@ def test_an_old_cluster_keeps_its_version_when_a_founder_returns_with_an_empty_d
     shutil.rmtree(cluster.data(3))
     with cluster.serving(3), cluster.serving(1), cluster.serving(2):
         until(cluster, 3, "get default hinted -r 3", lambda output: "value" in output)
-        assert cluster.ask("cluster", "status", "--endpoint", cluster.address(3))["version"] == version
+        assert cluster.active_version(3) == max(version, OLDEST)
     marks = [mark.name for mark in cluster.directory.glob("data-*/cartwheel.version-*")]
-    assert marks == ([] if version == 1 else [f"cartwheel.version-{version}"] * 3)
+    assert marks == [f"cartwheel.version-{max(version, OLDEST)}"] * 3
 
 
 @pytest.mark.parametrize("source", ["../backup", "../encrypted-backup --key-file ../backup.key"], ids=["plain", "key"])
 def test_the_backup_is_restored(release, version, empty_node, source):
     empty_node.command(f"restore {source} --timeout 60s")
-    check_keys(empty_node)
-    check_users(empty_node)
-    if version >= 2:
-        check_script_and_table(empty_node, release, is_restored=True)
+    check_restored(empty_node, release, version)
+
+
+def test_the_backup_is_restored_into_a_cluster_of_the_newest_version(release, version, newest):
+    (release / "new").mkdir()
+    node = Node(release / "new", OTHER_ID, newest)
+    with node.serving():
+        node.command("restore ../backup --timeout 60s")
+        assert node.active_version(1) == newest
+        check_restored(node, release, version)
 
 
 def test_the_exports_are_imported(release, version, empty_node):
@@ -126,7 +205,7 @@ def test_the_exports_are_imported(release, version, empty_node):
     for export in (release / "export").iterdir():
         if export.stem in contents.BUCKETS | contents_v2.BUCKETS:
             empty_node.command(f"import {export.stem} ../export/{export.name} --timeout 60s")
-    check_keys(empty_node)
+    check_keys(empty_node, version)
     if version >= 2:
         access_key = empty_node.command("user add-access-key admin")
         with empty_node.client() as client, empty_node.dynamodb(access_key) as dynamodb:

@@ -34,20 +34,16 @@ def test_records_stay_as_long_as_a_bucket_may_have_their_intents(tmp_path):
             assert keyspaces_with_records(node) == left
 
 
-def test_the_activation_and_a_restore_bring_the_bucket(tmp_path, dial):
+def test_a_new_cluster_with_an_old_configuration_and_a_restore_have_the_bucket(tmp_path, dial):
+    """tests/compatibility has the cluster and the backup of release 1.0, which lack the bucket."""
     # Only with TLS do the nodes start without `cartwheel dev`, which chooses the founding version.
     old = {**SETTINGS, "cluster.founding_version": 1}
     with LocalCluster(tmp_path / "node", nodes=1, tls=True, settings=old) as node:
         node.create_bucket("redis", "--linearizable", "--redis-database=0")
         node.run("put", "redis", "a", "1")
-        assert keyspaces_with_records(node) == []
-        node.run("backup", "create", str(tmp_path / "without"))
-        node.run("cluster", "upgrade", "--yes")
         assert keyspaces_with_records(node) == [3]
-        node.run("backup", "create", str(tmp_path / "with"))
-    for backup in ("without", "with"):
-        with LocalCluster(tmp_path / f"copy-{backup}", nodes=1, settings=SETTINGS) as copy:
-            if backup == "with":
-                copy.create_bucket("unused", "--linearizable")
-            copy.run("restore", str(tmp_path / backup))
-            assert dial(port_of(copy)).pipeline("RENAME a b", "GET b") == ["OK", b"1"]
+        node.run("backup", "create", str(tmp_path / "backup"))
+    with LocalCluster(tmp_path / "copy", nodes=1, settings=SETTINGS) as copy:
+        copy.create_bucket("unused", "--linearizable")
+        copy.run("restore", str(tmp_path / "backup"))
+        assert dial(port_of(copy)).pipeline("RENAME a b", "GET b") == ["OK", b"1"]
