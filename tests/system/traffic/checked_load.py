@@ -170,7 +170,7 @@ class MixedLoad(Load):
 
     @contextmanager
     def with_tables(self) -> Iterator[None]:
-        """Adds the DynamoDB API, which needs cluster version 2, for the rest of a `running` block."""
+        """Adds the DynamoDB API for the rest of a `running` block."""
         added = [
             IndexedItems("items", self.table("items").create("tag"), 2 * self.rate),
             Invocations("invocations", self.table("invocations").create(), 2 * self.rate),

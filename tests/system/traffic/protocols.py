@@ -109,7 +109,7 @@ class Redis(Port):
         self.ask(*([b"SET", key.encode(), value] if value else [b"DEL", key.encode()]))
 
     def increment(self, key: str) -> int:
-        """The script is one of django-redis, which nodes know by its text until cluster version 2 is active."""
+        """The script is one of django-redis."""
         if random.random() < 0.5:
             return int(self.ask(b"EVAL", b"return redis.call('INCRBY', KEYS[1], ARGV[1])", b"1", key.encode(), b"1"))
         return int(self.ask(b"INCR", key.encode()))
