@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
@@ -35,6 +36,9 @@ use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 
 /// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
+
+/// The time in which the other peers can send a later layout. It ends before a starting node opens its client port.
+const OTHER_PEERS_WAIT: Duration = Duration::from_millis(1500);
 
 type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
 
@@ -260,11 +264,13 @@ pub struct PeerHasVersion1;
 impl Handler<PeerHasVersion1> for RingActor {
     type Result = ();
 
-    fn handle(&mut self, _: PeerHasVersion1, _: &mut Self::Context) {
-        // A later layout, or the node's own past, proves that the peer is only behind.
-        if self.is_new && self.newest().epoch.after == Revision::default() {
-            (self.fatal)(&UnsupportedCluster::Version1.to_string());
-        }
+    fn handle(&mut self, _: PeerHasVersion1, context: &mut Self::Context) {
+        context.run_later(OTHER_PEERS_WAIT, |actor, _| {
+            // A later layout, or the node's own past, proves that the peer is only behind.
+            if actor.is_new && actor.newest().epoch.after == Revision::default() {
+                (actor.fatal)(&UnsupportedCluster::Version1.to_string());
+            }
+        });
     }
 }
 

@@ -6,6 +6,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use cartwheel::admission::FileNeeds;
+use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel::membership::Bootstrap;
 use cartwheel::register::Ports;
@@ -24,8 +25,8 @@ use serde::Serialize;
 use crate::error::failure::Failure;
 use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
-    Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files,
-    load, restart, start_logs, version_mark,
+    Asking, FirstContact, Host, LogFormat, NodeStore, Purpose, ServeError, StopReason, Stopping, TlsFiles,
+    divide_open_files, load, restart, start_logs, version_mark,
 };
 use crate::output::{self, Format};
 
@@ -111,21 +112,25 @@ impl Serve {
         config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
-        let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
+        let store = NodeStore::open(Purpose::Serve, &config, memory, &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;
         }
+        let directory = PathBuf::from(&config.node.data_dir);
         let system = actix_rt::System::new();
         let served = system.block_on(self.serve((config, tls), memory, extensions, &store, format));
         // Dropping the system ends this thread's actors, which hold references to the store.
         drop(system);
         store.close();
-        if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served
-            && is_disk_full(cause)
-        {
-            tracing::error!(%cause, "the disk is full: the node restarts");
-            let error = restart();
-            tracing::error!(%error, "could not restart");
+        if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served {
+            if *cause == UnsupportedCluster::Version1.to_string() {
+                return Err(ServeError::from(version_mark::take_back(&directory)).into());
+            }
+            if is_disk_full(cause) {
+                tracing::error!(%cause, "the disk is full: the node restarts");
+                let error = restart();
+                tracing::error!(%error, "could not restart");
+            }
         }
         served
     }

@@ -37,6 +37,18 @@ pub async fn keep(node: &Node, config: &Config) -> Infallible {
     }
 }
 
+/// Removes the mark of a new store whose peers have turned out to have version 1, and returns the refusal. Release 1.1
+/// may go on with this store, and would keep the mark.
+pub fn take_back(directory: &Path) -> StartError {
+    let removed = fs::remove_file(directory.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min)));
+    if let Err(error) = removed
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(%error, "could not remove the version mark of the data directory");
+    }
+    UnsupportedCluster::Version1.into()
+}
+
 fn mark(directory: &Path, version: u16) -> io::Result<()> {
     fs::write(directory.join(format!("{VERSION_MARK}{version}")), "")
 }

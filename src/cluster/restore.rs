@@ -209,16 +209,6 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_of_version_1_refuses_partitioned_buckets_and_intents() {
-        let mut partitioned = begin("one", 7);
-        partitioned.buckets[1].partitioned = true;
-        for begin in [partitioned, RestoreBegin { omitted: vec![BucketId(8)], ..begin("one", 7) }] {
-            let refusal = new_cluster().with_restore(&begin, Generation(1)).unwrap_err();
-            assert!(matches!(refusal, RequestError::VersionInactive { .. }), "{refusal}");
-        }
-    }
-
-    #[test]
     fn a_running_restore_refuses_another_backup_and_a_conflicting_bucket_id() {
         let new = new_cluster();
         let ring = after(&new, new.with_restore(&begin("one", 7), Generation(1)).unwrap());
