@@ -24,9 +24,7 @@ use crate::runtime::{Reservation, retry};
 /// The most rounds of an operation whose key others keep changing.
 const ROUNDS_MAX: usize = 8;
 
-/// A write gets new timestamps until the time of a new bucket, which is at most some milliseconds ahead.
-const NEW_TIMESTAMPS: RetryPolicy =
-    RetryPolicy { time_limit: Duration::from_millis(100), backoff_max: Duration::from_millis(20) };
+const BACKOFF_MAX: Duration = Duration::from_millis(20);
 
 /// An operation on a key, from [`Gateway::key`]. All its requests share one timeout.
 pub struct KeyCall<'a> {
@@ -259,6 +257,8 @@ impl<'a> KeyCall<'a> {
             RequestError::WrongStamp { .. } if may_stamp_again => (Idempotency::AtMostOnce, Exception::None),
             _ => (Idempotency::AtMostOnce, Exception::Never),
         };
+        // The backoffs don't count towards `remaining`, so they get only a part of it.
+        let policy = RetryPolicy { time_limit: self.remaining / 2, backoff_max: BACKOFF_MAX };
         let attempt = async || {
             let stamp = Stamp::next(self.time.unwrap_or_else(|| self.gateway.time()), Stamp::ZERO);
             request.issue(Issued { stamp, is_final: false }, None);
@@ -277,7 +277,7 @@ impl<'a> KeyCall<'a> {
                 outcome => outcome.map(Ok),
             }
         };
-        retry(NEW_TIMESTAMPS, rule, attempt).await?
+        retry(policy, rule, attempt).await?
     }
 
     async fn send(&mut self, request: KeyRequest, repeated: bool) -> Result<ClientReply, RequestError> {
