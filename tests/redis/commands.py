@@ -1,6 +1,7 @@
 """Random commands whose results depend neither on chance nor on their exact time.
 
-Of the differences in docs/using/REDIS.md, the commands avoid those under "Transactions", the limits, and hexadecimal floats.
+Of the differences in docs/using/REDIS.md, the commands avoid those under "Transactions", the limits, and
+hexadecimal floats.
 """
 
 import hashlib

@@ -1,4 +1,7 @@
-"""Scripts in a cluster: where they are known, their limits and their roles. `ports/redis/lua/tests.rs` has the sandbox's guards."""
+"""Scripts in a cluster: where they are known, their limits and their roles.
+
+`ports/redis/lua/tests.rs` has the sandbox's guards.
+"""
 
 import hashlib
 import itertools
