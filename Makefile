@@ -18,7 +18,7 @@ TESTED := --workspace --exclude cartwheel-benches --no-default-features
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
-FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
+FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # Simulated clusters run in an optimised build of their own.
 SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
@@ -26,11 +26,11 @@ SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
 # An eighth of the planted bugs, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
 
-.PHONY: help demo setup tools install release dist measure test test-rust test-python test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
+.PHONY: help demo setup tools install release dist measure test test-units test-processes test-python test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
-	@awk -F ':.*## ' '/^##@ / { print substr($$0, 5) ":" } /^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^##@ / { print substr($$0, 5) ":" } /^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
 
 tools:
 	@scripts/setup
@@ -61,7 +61,7 @@ doc: setup ## build the documentation, with warnings denied
 
 test: setup ## run the tests that need no optimised build; faster where cargo-nextest is installed
 	cargo test $(TESTED) --no-run
-	@scripts/steps test-rust+test-python
+	@scripts/steps test-units+test-python test-processes
 	@echo '`make check` adds the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
@@ -73,8 +73,11 @@ check: ## what CI runs: the demo, `make test`, scenarios, the first seeds of the
 check-all: ## before a release: `make check` with all planted bugs, instruction counts, API documentation and dynoxide
 	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint scenarios+sim-short+planted ratchet+doc
 
-test-rust: setup ## run the tests in Rust of `make test`
-	scripts/test $(TESTED)
+test-units: setup ## run the tests in Rust of `make test` that start no program
+	scripts/test units $(TESTED)
+
+test-processes: setup ## run the tests in Rust of `make test` that start the program
+	scripts/test processes $(TESTED)
 
 test-python: setup ## run the tests in Python of `make test`: client, console, documents, ports
 	cargo build $(TESTED) --bin cartwheel
@@ -96,7 +99,7 @@ scale: ## count the costs of a node in simulated clusters of 30 and 300 nodes; N
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin scale -- $(NODES)
 
 scenarios: simulator ## run the directed scenarios: RUNS=5 seeds of each; ONLY=hints filters by test name
-	$(if $(RUNS),CARTWHEEL_SEEDS=$(RUNS)) cargo test $(SIMULATED) -- --quiet $(ONLY)
+	$(if $(RUNS),CARTWHEEL_SEEDS=$(RUNS)) cargo test $(SIMULATED) $(if $(RUNS),--test simulated) -- --quiet $(ONLY)
 
 sim-short: simulator ## simulate the first seeds of the random mix
 	cargo test $(SIMULATED) mix:: -- --ignored
@@ -119,6 +122,7 @@ golden: setup ## rewrite the golden files; any difference is a format change
 
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
 	cargo clippy --workspace --no-default-features --all-targets -- -D warnings
+	cargo clippy --workspace --no-default-features --test simulation -- -D warnings
 	@scripts/same-features $(TESTED)
 	@scripts/python lint
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check --hide-inclusion-graph bans licenses sources; \

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 14] = [
+const WITHOUT_ROCKSDB: [&str; 15] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",
@@ -16,6 +16,7 @@ const WITHOUT_ROCKSDB: [&str; 14] = [
     "cartwheel-dynamodb-api",
     "cartwheel-items",
     "cartwheel-memory-store",
+    "cartwheel-redis",
     "cartwheel-simulation",
     "cartwheel-tests",
     "cartwheel-index",

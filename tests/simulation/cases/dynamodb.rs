@@ -12,8 +12,6 @@ use futures::TryStreamExt;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::undecided_changes::client_of;
-
 const TABLE: &str = "things";
 
 /// Retries follow their first attempts at once, after 300 writes of the item, and after the kill of each owner.

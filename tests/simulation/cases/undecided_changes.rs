@@ -112,7 +112,7 @@ fn configure(config: &mut Config) {
     config.gossip.round_ms = 100;
 }
 
-pub(super) async fn client_of(cluster: &Cluster, node: u64) -> Client {
+async fn client_of(cluster: &Cluster, node: u64) -> Client {
     cluster.client_of([node], 0).await.unrecorded().clone()
 }
 
