@@ -39,7 +39,7 @@ impl StagedFile {
         compression: &mut TableCompression,
     ) -> io::Result<Self> {
         let slice = table.records.first().map(|(key, _)| key.slice());
-        let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.keyspace.0));
+        let (partition, keyspace) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.keyspace.0));
         let [path, marker] = [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
         let blobs = || table.records.iter().filter(|(_, record)| is_blob(record));
         // A few large records are not worth a file of their own.
@@ -56,10 +56,10 @@ impl StagedFile {
                     (Family::Objects, true) => Some((key, &[][..])),
                     _ => Some((key, &record[..])),
                 });
-            fill(path, records, compression.of(n)).map_err(io::Error::other)?;
+            fill(path, records, compression.of(keyspace)).map_err(io::Error::other)?;
             file_bytes += fs::metadata(path)?.len();
         }
-        compression.observe(n, table.bytes() as u64, file_bytes);
+        compression.observe(keyspace, table.bytes() as u64, file_bytes);
         File::open(directory)?.sync_all()?;
         Ok(staged)
     }

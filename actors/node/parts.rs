@@ -103,7 +103,7 @@ impl NodeParts {
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
         let members = members(&options, incarnation, mailboxes)?;
         let shards = Arc::new(dispatcher(&options, mailboxes, &ring, incarnation));
-        let rebuild = rebuild(&options, &identity, &ring)?;
+        let rebuild = open_rebuild_state(&options, &identity, &ring)?;
 
         let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild, incarnation)?;
         let routes = Routes {
@@ -221,7 +221,7 @@ fn stored_members(options: &NodeOptions) -> Result<Vec<Member>, StoreError> {
     Ok(members.unwrap_or_default())
 }
 
-fn rebuild(
+fn open_rebuild_state(
     options: &NodeOptions,
     identity: &PeerIdentity,
     ring: &Snapshot<Ring>,
