@@ -229,6 +229,10 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::OverfillAPage, With(&[])),
     (PlantedBug::MisreportIncomplete, In(cases::listings::with_one_owner_up)),
     (PlantedBug::IgnoreClientTimeout, With(&[])),
+    (
+        PlantedBug::IgnoreClientTimeout,
+        Showing("PagePastDeadline", &[Values, Fault(Hold), Fault(Pause), Fault(SlowDisk)]),
+    ),
     (PlantedBug::CollideRequestIds, With(&[])),
     (PlantedBug::ListOneOwner, In(cases::listings::with_stale_owner)),
     (PlantedBug::SkipKeysAfterFullPage, In(cases::listings::with_stale_owner)),
