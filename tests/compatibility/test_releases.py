@@ -106,6 +106,15 @@ def test_the_data_directories_of_cluster_version_1_are_refused_and_stay_untouche
             assert snapshot(cluster.data(node)) == before
 
 
+def test_a_data_directory_of_cluster_version_1_can_be_salvaged(tmp_path):
+    extract("1.0", tmp_path / "old")
+    extract("1.0-via-1.1", tmp_path)
+    node = Node(tmp_path, ORIGINAL_ID, 1)
+    with node.serving():
+        # The cluster lacks no value, so the report is empty.
+        assert node.command("salvage carts --config node-1.toml --data old/data") == ""
+
+
 @pytest.mark.parametrize("settings", [(), ("cluster.founding_version=1",)], ids=["default", "explicit"])
 def test_a_new_cluster_with_an_old_configuration_begins_at_version_2_and_activates_the_newest(
     tmp_path, newest, settings
