@@ -88,7 +88,7 @@ fn without_empty_variables(command: Words) -> Words {
 /// subcommands the first line of each.
 const EXAMPLES: &str = include_str!("examples.txt");
 
-/// Adds the examples to the command with these words, and to its subcommands.
+/// Adds the examples to the help of a command and its subcommands. `words` is its path, such as `cartwheel bucket`.
 pub fn with_examples(command: Words, words: &str) -> Words {
     let subcommands: Vec<String> = command.get_subcommands().map(|own| format!("{words} {}", own.get_name())).collect();
     let is_own = |line: &&str| !subcommands.iter().any(|words| begins_with(line, words));

@@ -55,7 +55,8 @@ impl Authority {
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
     }
 
-    /// Opens a CA. Of the certificates in `ca.crt`, that of `ca.key` signs; all are copied beside each new certificate.
+    /// Opens a CA. `ca.crt` may hold several certificates: the one that matches `ca.key` signs, and all are copied
+    /// beside each new certificate.
     pub fn open(directory: &Path) -> Result<Self, Failure> {
         let read = |name| {
             let path = directory.join(name);

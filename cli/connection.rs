@@ -21,7 +21,6 @@ const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"))
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
-/// Environment variable with the default endpoints.
 const ENDPOINTS: &str = "CARTWHEEL_ENDPOINTS";
 
 // This struct has no doc comment, because clap would show that comment instead of the command's own help.
@@ -128,7 +127,6 @@ fn cannot_start(cause: io::Error) -> Failure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint(String);
 
-/// A text that is not an address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not host:port with a port from 1 to 65535, as in 127.0.0.1:7400 or [::1]:7400")]
 pub struct BadEndpoint {

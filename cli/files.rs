@@ -12,7 +12,7 @@ const OWNER_ONLY: u32 = 0o600;
 pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut fresh = path.as_os_str().to_owned();
     fresh.push(".new");
-    // Only an exclusive creation follows no symbolic link. A file that can't be removed makes the creation fail.
+    // Create the file exclusively, which follows no symbolic link. If this removal fails, so does the creation.
     let _ = fs::remove_file(&fresh);
     let mut file = OpenOptions::new().write(true).create_new(true).mode(OWNER_ONLY).open(&fresh)?;
     file.write_all(text.as_bytes())?;
@@ -21,7 +21,7 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     File::open(path.with_file_name("."))?.sync_all()
 }
 
-/// Opens a file for appending.
+/// Opens or creates a file for appending, and refuses a symbolic link.
 pub fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).custom_flags(nix::libc::O_NOFOLLOW).open(path)
 }

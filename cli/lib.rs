@@ -71,7 +71,7 @@ pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Exten
     if words.first().is_some_and(|program| program == guarded::GUARDIAN) {
         return guarded::run_guardian(words);
     }
-    // The node starts this program again as its script worker, and `words` may be the caller's own.
+    // A node starts this program as its script worker. Check the real arguments: the caller may have made up `words`.
     if std::env::args_os().next().is_some_and(|program| program == ScriptWorker::PROGRAM) {
         let clock: Arc<dyn Clock> = Arc::new(MonotonicClock::new());
         return if ScriptWorker::serve(&clock).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };

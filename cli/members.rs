@@ -79,7 +79,6 @@ async fn replies_of<T>(
     replies.collect()
 }
 
-/// Sends a request to each of these members.
 pub async fn ask<T>(
     target: &Target,
     members: Vec<MemberDescription>,
@@ -96,7 +95,7 @@ pub async fn ask<T>(
     join_all(asked).await
 }
 
-/// Uses the member's address from the ring, as other commands do, unless the node has not joined the ring yet.
+/// A member's addresses and zone: from the ring, as in other commands, unless the node has not joined the ring yet.
 pub fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
     let owner = ring.members.iter().find(|own| own.node == member.node);
     owner.cloned().unwrap_or_else(|| MemberDescription {

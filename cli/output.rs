@@ -38,7 +38,6 @@ pub fn line(text: &str) -> io::Result<()> {
     out.write_all(b"\n")
 }
 
-/// Prints bytes as they are.
 pub fn raw(bytes: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(bytes)?;

@@ -9,7 +9,6 @@ use cartwheel_http::Ttl;
 
 use crate::output;
 
-/// The default policy for a bucket of this name.
 pub fn default_policy(name: &str) -> Policy {
     Policy { name: name.to_owned(), ..Policy::default_bucket(N_DEFAULT) }
 }

@@ -195,7 +195,7 @@ macro_rules! with_expiry {
 pub(crate) use with_expiry;
 
 impl RequestOptions {
-    /// Whether the write has a consistency level, and the read has no option.
+    /// Whether `-w` is given, and none of the read options.
     pub fn sets_only_w(&self) -> bool {
         let ReadNumbers { r, pr, notfound_ok } = &self.of_reads;
         self.of_writes.w.is_some() && r.is_none() && pr.is_none() && !notfound_ok

@@ -96,7 +96,8 @@ pub async fn ask(
     replies.into_iter().map(Surveyed::from).collect()
 }
 
-/// Gets the status of the silent members from a node that replies: behind a tunnel or a proxy, no other is reachable.
+/// Asks the connected node for the status of the members that did not reply: behind a tunnel or a proxy, only that node
+/// is reachable.
 pub async fn ask_through(client: &Client, members: &mut [Surveyed]) {
     if members.iter().all(|member| member.status.is_ok()) {
         return;

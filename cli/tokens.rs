@@ -14,7 +14,6 @@ use serde::{Serialize, Serializer};
 #[derive(Clone, Debug, Default)]
 pub struct ContextToken(pub Context);
 
-/// A text that is not a context.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "not a context. A context (vector clock) covers the values of a key that a read or write has returned, and a \
@@ -45,12 +44,10 @@ pub fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)
 }
 
-/// A text that is not a cursor.
 #[derive(Debug, thiserror::Error)]
 #[error("not a cursor as `list` prints it: {0}")]
 pub struct BadCursorToken(#[from] DecodeError);
 
-/// The bytes of a cursor.
 pub fn cursor(text: &str) -> Result<Bytes, BadCursorToken> {
     Ok(from_base64(text)?)
 }

@@ -2,7 +2,6 @@
 
 use cartwheel::config::Rule;
 
-/// A number outside the bounds of its option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be {0}")]
 pub struct OutOfBounds(Rule);

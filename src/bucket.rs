@@ -21,10 +21,8 @@ pub struct SyncRequests {
     in_flight: BTreeMap<NodeId, bool>,
 }
 
-/// The outcome of a request for the buckets of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncOutcome {
-    /// The peer has sent its buckets.
     Synced,
     /// The peer is up and did not reply.
     Failed,

@@ -30,11 +30,9 @@ pub(crate) const ROUNDING_MS: u64 = 5;
 /// One clock request to a peer, and its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockExchange {
-    /// Time of the request.
     pub asked: Moment,
     /// The local wall clock at the request.
     pub asked_wall: WallTime,
-    /// Time of the reply.
     pub answered: Moment,
     /// The peer's wall clock, read between the request and the reply.
     pub wall: WallTime,
@@ -74,22 +72,22 @@ enum Trust {
 }
 
 impl ClockOffsets {
-    /// The time of a node whose wall clock is right. `limit` is the largest allowed offset of the local clock.
+    /// Starts by trusting the local wall clock. `limit` is the largest allowed offset of that clock.
     pub fn new(limit: Duration) -> Self {
         Self { limit, anchor: None, trust: Trust::Now, lowest: None }
     }
 
-    /// The time of a node that has just started.
+    /// Starts without a verified time, as a node does after its start.
     pub fn unverified(limit: Duration) -> Self {
         Self { trust: Trust::Never, ..Self::new(limit) }
     }
 
-    /// The largest allowed offset.
     pub fn limit(&self) -> Duration {
         self.limit
     }
 
-    /// Takes the readings of one round. Returns whether a majority of the members agrees, this node included.
+    /// Updates the cluster time from one round of clock readings. Returns whether the clocks of a majority of the
+    /// members agree, counting this node's clock.
     pub fn round_ended(
         &mut self,
         own: NodeId,
@@ -112,6 +110,8 @@ impl ClockOffsets {
         let offsets = sorted(members.iter().filter_map(offset_of));
         let verified =
             sorted(readings.values().filter_map(|reading| Some(reading.offset_ms(reading.verified?, now, wall))));
+        // Without a majority, keep the current time if it is still verified, or once was and no peer has a verified
+        // one.
         let keeps_anchor = self.anchor.is_some()
             && (self.verified_time(now, wall).is_some() || self.trust != Trust::Never && verified.is_empty());
         let (trust, offset_ms) = match self.agreed(&offsets, members.len() / 2 + 1) {
@@ -168,7 +168,7 @@ impl ClockOffsets {
         expected.abs_diff(wall.0) <= (millis(self.limit) / 2).unsigned_abs().max(ROUNDING_MS)
     }
 
-    /// The offsets of the majority whose clocks are closest, if they are within the limit of each other.
+    /// The `majority` closest of the sorted `offsets`; `None` if they are further apart than the limit.
     fn agreed<'a>(&self, offsets: &'a [i64], majority: usize) -> Option<&'a [i64]> {
         if failpoints::is_planted(PlantedBug::VerifyByTheMidpoint) {
             return (offsets.len() >= majority).then_some(offsets);
@@ -211,8 +211,8 @@ impl ClockOffsets {
         (self.trust != Trust::Never && is_steady).then(|| self.cluster_time(now, wall))
     }
 
-    /// A time that is right if the clocks are right, and that no single wrong clock puts into the future. It needs no
-    /// majority, but is `None` until the node has heard the clock of a peer.
+    /// A time that has passed even if one clock is wrong: the cluster time once it was verified, and before that the
+    /// lowest wall clock heard. `None` until the node has heard the clock of a peer.
     pub fn passed_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
         if self.trust != Trust::Never {
             return Some(self.cluster_time(now, wall));

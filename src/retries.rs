@@ -17,10 +17,10 @@ pub struct RetryPolicy {
     pub backoff_max: Duration,
 }
 
-/// What a second attempt of a request can do.
+/// Whether a request is safe to repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idempotency {
-    /// No harm: the request is a read, or a step of a transaction.
+    /// The request is a read, or a step of a transaction.
     Idempotent,
     /// All attempts of the write have one request id, and only one of them is applied.
     Deduplicated,
@@ -44,7 +44,6 @@ pub enum Exception {
 /// How to treat one failed attempt.
 pub type RetryRule = (Idempotency, Exception);
 
-/// One attempt of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The position of the request in its batch.
@@ -80,7 +79,6 @@ impl<T> Retries<T> {
         Self { policy, backoff: BACKOFF_MIN.min(policy.backoff_max), due, outcomes: Vec::new() }
     }
 
-    /// The attempts to send next.
     pub fn due(&self) -> &[Attempt] {
         &self.due
     }
@@ -120,6 +118,7 @@ impl<T> Retries<T> {
                 && !error.is_definite()
                 && !error.is_ambiguous()
             {
+                // No retry follows, and this error would hide that an earlier attempt may have been applied.
                 let message = format!("the write may have been applied: {error}");
                 *error = RequestError::Other { kind: ErrorKind::OutcomeUnknown, message };
             }
@@ -133,7 +132,7 @@ impl<T> Retries<T> {
     }
 }
 
-/// The attempt that follows one that has failed with `error`, if there is time.
+/// The kind of the retry after an attempt has failed with `error`; `None` if the request must not be retried.
 fn next_attempt(
     failed: AttemptKind,
     error: &RequestError,

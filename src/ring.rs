@@ -60,7 +60,6 @@ pub struct Target {
 }
 
 impl Ring {
-    /// The ring of a layout with these buckets.
     pub fn new(layout: SharedLayout, buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut ring = Self {
             layout,
@@ -81,7 +80,8 @@ impl Ring {
         ring
     }
 
-    /// A copy of the ring with another layout and only that layout's buckets, since the lineages may differ.
+    /// A copy of the ring in which the buckets of `layout` replace those of the old layout, since the lineages may
+    /// differ. Buckets that the old layout did not list, such as an unchanged `default`, stay unless they are deleted.
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
         let before = BTreeSet::from_iter(self.layout.state().epoch.metadata.buckets.iter().map(|bucket| bucket.id));
@@ -101,7 +101,7 @@ impl Ring {
         ring
     }
 
-    /// Like [`Self::with_layout`], for a layout that a running node learns at `now`.
+    /// Like [`Self::with_layout`] for a running node: also notes the metadata delta, and the buckets emptied at `now`.
     #[must_use]
     pub fn with_layout_at(&self, layout: Layout, now: Moment) -> Self {
         let mut ring = self.with_layout(layout);
@@ -124,7 +124,7 @@ impl Ring {
         self.deltas.last()
     }
 
-    /// What this layout has beyond the layout of a peer, in the shortest form.
+    /// The shortest update for a peer whose layout is at `known`: nothing, metadata deltas, or the whole layout.
     pub fn news_since(&self, known: LayoutMark) -> LayoutNews {
         let own = self.layout.state().mark();
         if known.covers(own) {
@@ -162,6 +162,7 @@ impl Ring {
         self.summarize_buckets();
     }
 
+    /// Recomputes `feeds` and `quorum_policies`.
     fn summarize_buckets(&mut self) {
         let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_feed()).map(|bucket| bucket.id));
         feeds.sort();
@@ -195,7 +196,7 @@ impl Ring {
         self.buckets.insert(bucket.name.clone(), bucket);
     }
 
-    /// The policy of a bucket as it was set, whatever replicas its keyspace has now.
+    /// A bucket's policy as the operator has configured it, not adjusted to the current n of its keyspace.
     pub(crate) fn set_policy<'a>(&'a self, bucket: &'a Bucket) -> &'a Bucket {
         self.set_policies.get(&bucket.id).unwrap_or(bucket)
     }
@@ -233,7 +234,6 @@ impl Ring {
         &self.layout.state().epoch.metadata.users
     }
 
-    /// Every bucket by name.
     pub fn buckets(&self) -> impl Iterator<Item = &Arc<Bucket>> {
         self.buckets.values()
     }
@@ -330,7 +330,6 @@ impl Ring {
         self.quorum_policies.iter().map(|bucket| bucket.keyspace()).collect()
     }
 
-    /// The owners and fallbacks of a slice.
     pub fn placement(&self, slice: SliceId) -> Placement {
         self.layout.placement(slice.partition, slice.keyspace)
     }
@@ -353,7 +352,7 @@ impl Ring {
         placement.owners().iter().filter(|owner| **owner != node).copied().collect()
     }
 
-    /// The fewest of these owners of a slice that acknowledge a write, in the epoch in which its keyspace has `n`
+    /// The smallest write quorum among `owners` of any bucket in the slice's keyspace, if that keyspace has `n`
     /// replicas.
     pub fn least_w(&self, slice: SliceId, owners: &[NodeId], n: u8) -> usize {
         self.least(slice, owners, n, |bucket| bucket.w)
@@ -388,7 +387,6 @@ impl Ring {
 }
 
 impl Target {
-    /// The quorum of one request.
     pub fn quorum(&self, options: &QuorumOptions) -> Result<Quorum, RequestError> {
         let owners = u8::try_from(self.readers().len()).unwrap_or(u8::MAX);
         self.bucket.quorum(options, owners)

@@ -36,6 +36,7 @@ pub(crate) fn is_intact(path: &Path) -> bool {
     check(path).unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
+/// Whether the header and the footer have the magic number, and both checksums of every record match.
 fn check(path: &Path) -> io::Result<bool> {
     let file = File::open(path)?;
     let mut left = file.metadata()?.len().saturating_sub((HEADER_LEN + FOOTER_LEN) as u64);

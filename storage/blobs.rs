@@ -75,7 +75,7 @@ impl Engine {
                 Some(record) => batch.put_cf(objects, key, record),
                 None => batch.delete_cf(objects, key),
             }
-            // The Bloom filters answer from memory.
+            // Delete the blob of the key's previous record, if it may have one. The Bloom filters answer from memory.
             if self.blobs.is_used() && self.db.key_may_exist_cf_opt(blobs, key, &self.uncached) {
                 self.blobs.changes.fetch_add(1, Relaxed);
                 batch.delete_cf(blobs, key);
@@ -89,11 +89,11 @@ impl Engine {
         self.peek(Family::Blobs, key).ok().filter(|peek| *peek != Peek::Absent).unwrap_or(Peek::NotInMemory)
     }
 
-    /// The record of a key that had a stub. A damaged or missing blob reads as an empty record, which the replica
-    /// repairs like any corrupt record.
+    /// Reads the record of a key that had a stub; `None` if the key was removed since. A damaged or missing blob reads
+    /// as an empty record, which the replica repairs like any corrupt record.
     pub(crate) fn read_blob(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        // A write may come between the two reads. A snapshot would rule that out, but its release makes RocksDB
-        // rewrite tables of the last level.
+        // A write may come between the reads of the stub and of its blob, so read both again. A snapshot would rule
+        // that out, but its release makes RocksDB rewrite tables of the last level.
         for _ in 0..READS_MAX {
             match self.stored_value(Family::Blobs, key) {
                 Ok(None) => {}

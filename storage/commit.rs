@@ -40,7 +40,6 @@ pub(crate) enum Command {
     Close,
 }
 
-/// A batch, and the sink that receives the batch's completion.
 pub(crate) struct Queued {
     pub(crate) submission: Submission,
     pub(crate) sink: Arc<dyn CompletionSink>,
@@ -56,7 +55,6 @@ impl Queued {
     }
 }
 
-/// The state of the commit thread.
 pub(crate) struct Committing<J> {
     journal: J,
     health: Arc<Health>,
@@ -163,7 +161,7 @@ impl<J: Journal> Committing<J> {
         }
     }
 
-    /// Writes a round. An empty batch only waits for earlier batches to be durable, as when a replica has the record.
+    /// Writes a round to the log. An empty batch writes nothing: it only waits for earlier batches to be durable.
     fn write(&mut self, round: &[Queued]) -> Result<(), StoreError> {
         let batches = round.iter().map(|queued| &queued.submission.batch);
         if batches.clone().all(Batch::is_empty) {
@@ -174,7 +172,7 @@ impl<J: Journal> Committing<J> {
         self.journal.write(batches)
     }
 
-    /// Records the batches of a round. Returns whether any of them needs a sync.
+    /// Adds a round's batches to `unfinished`, and sets the `SyncLater` deadline. Returns whether any needs a sync now.
     fn note(&mut self, round: &[Queued]) -> bool {
         let mut needs_sync = false;
         for Queued { submission, sink } in round {

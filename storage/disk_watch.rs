@@ -24,7 +24,6 @@ const OPENING_BYTES: u64 = 2 << 20;
 /// The most that a flush and a compaction write together before they free any space.
 const WORK_BYTES_MAX: u64 = 1700 << 20;
 
-/// The sizes of a store's files.
 #[derive(Clone, Copy, Default)]
 struct Sizes {
     tables: u64,
@@ -73,7 +72,7 @@ impl DiskWatch {
                 return;
             }
             let lists = sample == SAMPLES_PER_LISTING;
-            // A small store has few files, and its work bytes change quickly.
+            // Near the low watermark, list a small store at every sample: its few files change its work bytes quickly.
             let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX && sizes.work_bytes() < WORK_BYTES_MAX;
             if lists || is_near {
                 sizes = self.sizes().unwrap_or(sizes);
@@ -119,6 +118,7 @@ impl DiskWatch {
     fn grow_ballast(&self, sizes: Sizes) -> io::Result<()> {
         let (size, needed) = (self.size_of(&["ballast"])?, sizes.logs + OPENING_BYTES);
         let growth = needed.next_multiple_of(OPENING_BYTES).saturating_sub(size);
+        // Grow only if the disk stays above the low watermark.
         if (1..self.usage().transfer_capacity()).contains(&growth) {
             let file = File::options().create(true).append(true).open(self.path.join(BALLAST))?;
             allocate(&file, size + growth)?;

@@ -111,7 +111,6 @@ impl Engine {
         self.has_lost
     }
 
-    /// Waits until the synced mark is on the disk.
     pub(crate) fn sync_mark(&self) -> Result<(), StoreError> {
         self.mark.sync().map_err(unmarked)
     }
@@ -121,6 +120,7 @@ impl Engine {
         self.db.latest_sequence_number() == 0
     }
 
+    /// Reads a value from the memtables and the block cache only, so that the call never waits for the disk.
     pub(crate) fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError> {
         if family == PACKED {
             return Ok(Peek::NotInMemory);
@@ -145,7 +145,7 @@ impl Engine {
         }
     }
 
-    /// A value as RocksDB stores it.
+    /// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
     pub(crate) fn stored_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let options = match family {
             Family::Objects => &self.uncached,
@@ -197,7 +197,7 @@ impl Engine {
         Ok(Either::Right(entries.filter_ok(move |(key, _)| (from..until).contains(&&key[..]))))
     }
 
-    /// Iterates over the entries of a family, without splitting packs into their entries.
+    /// Iterates over the selected entries of a range. Stubs are replaced by their blobs, but packs are not split.
     fn stored<'a>(
         &'a self,
         family: Family,
@@ -236,6 +236,7 @@ impl Engine {
                     Selected::End => break,
                 }
             }
+            // The range has ended. Report the iterator's error, if any, only once.
             let error = entries.status().err().filter(|_| !has_ended);
             has_ended = true;
             error.map(|error| Err(failed(StoreOperation::Read, error)))
@@ -263,6 +264,7 @@ impl Engine {
         self.is_closing.load(Ordering::SeqCst)
     }
 
+    /// A point read. The outer error is a missing family; the inner error is RocksDB's.
     fn value(
         &self,
         family: Family,
@@ -310,6 +312,7 @@ impl Journal for Arc<Engine> {
             }
         }
         if !entries.is_empty() || !bulks.is_empty() {
+            // Store the same commit number in each family, so that `families_differ` can detect a lost log.
             let number = self.db.latest_sequence_number().to_be_bytes();
             for family in FAMILIES.into_iter().chain(self.blobs.is_used().then_some(Family::Blobs)) {
                 let handle = self.handle(family, StoreOperation::Write)?;
@@ -386,7 +389,7 @@ fn families_differ(db: &DB) -> bool {
         let handle = db.cf_handle(&family.name())?;
         db.get_cf_opt(handle, KEY, &tuning::uncached()).ok()
     };
-    // The blobs have a number from their first commit on.
+    // The blobs' family has no commit number before the first blob is written.
     let of_blobs = number(Family::Blobs).filter(Option::is_some);
     !FAMILIES.into_iter().filter_map(number).chain(of_blobs).all_equal()
 }
@@ -475,6 +478,7 @@ fn copied(value: &DBPinnableSlice<'_>) -> Bytes {
     Bytes::copy_from_slice(value)
 }
 
+/// Converts an error of RocksDB. A read that has found corruption is reported as `Verify`.
 pub(crate) fn failed(operation: StoreOperation, error: rocksdb::Error) -> StoreError {
     let operation = match (operation, error.kind()) {
         (StoreOperation::Read, ErrorKind::Corruption) => StoreOperation::Verify,

@@ -4,7 +4,6 @@ use std::sync::OnceLock;
 
 use cartwheel::store::{StoreError, StoreOperation};
 
-/// The cause of failure after a thread has panicked.
 pub(crate) const THREAD_ENDED: &str = "a thread of the store has ended";
 
 /// A store is healthy until its first failure, and then stays failed.

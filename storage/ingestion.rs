@@ -19,7 +19,7 @@ use crate::tuning::{self, is_blob};
 const STAGED: &str = "cartwheel.staged-";
 pub(crate) const MARKER: &str = "cartwheel.ingesting-";
 
-/// The bytes of large records from which a table gets a file for them.
+/// A table gets a separate file for its large records if they have at least this many bytes.
 const SEPARATED_BYTES_MIN: usize = 256 * 1024;
 
 /// The files of a table, and their marker. All are removed when this is dropped, unless the leaves may be missing.
@@ -84,7 +84,7 @@ impl StagedFile {
 
 impl Drop for StagedFile {
     fn drop(&mut self) {
-        // An ingestion has moved the file. The next opening removes whatever remains.
+        // Ignore errors: an ingestion may have moved the file, and the next opening removes whatever remains.
         for (_, path) in &self.files {
             let _ = fs::remove_file(path);
         }

@@ -5,7 +5,6 @@ use std::time::Duration;
 /// A read is slow if it blocks its thread for this long. A healthy SSD takes under a millisecond.
 const SLOW_READ: Duration = Duration::from_millis(5);
 
-/// The I/O wait of one thread.
 #[derive(Default)]
 pub(crate) struct IoWait {
     /// The thread's runnable time after its last long read.

@@ -70,7 +70,7 @@ impl Engine {
         })
     }
 
-    /// Compacts a key range of the records.
+    /// Compacts a key range of the records and their blobs. Returns false if RocksDB reports an error.
     pub(crate) fn compact_records(&self, from: &[u8], until: &[u8]) -> bool {
         self.record_families().all(|family| self.compact_family(family, Some((from, until))))
     }
@@ -85,8 +85,8 @@ impl Engine {
     }
 }
 
-/// Under a limit of open files, RocksDB has the counts of only some tables. The exact sum would open all other tables
-/// under RocksDB's mutex, so their entries are estimated from their sizes.
+/// Estimates, from their sizes, the entries of the tables for which RocksDB has no count under a limit of open files.
+/// An exact sum would open all these tables under RocksDB's mutex.
 fn uncounted_entries(tables: &[LiveFile]) -> u64 {
     let (mut uncounted_bytes, mut counted_bytes, mut weighted) = (0, 0, 0);
     for table in tables {

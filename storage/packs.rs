@@ -116,9 +116,11 @@ fn merge(parts: &[&[u8]], removals: Removals) -> Option<Vec<u8>> {
     for entry in newest.filter(|entry| !entry.is_removal || removals == Removals::Keep) {
         merged.extend_from_slice(entry.encoded);
     }
+    // A part ends early at a malformed entry, which leaves bytes unread.
     (unread.get() == 0).then_some(merged)
 }
 
+/// Takes a key and its value (`None` for a removal) off the front of `rest`; `None` if `rest` is empty or malformed.
 fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)> {
     let key = take_bytes(rest)?;
     match rest.strip_prefix(&[Marker::Null.to_u8()]) {

@@ -55,13 +55,11 @@ impl Disk for Engine {
     }
 }
 
-/// A read, and the sink for its result.
 pub(crate) struct Load {
     pub(crate) what: Wanted,
     pub(crate) sink: Arc<dyn CompletionSink>,
 }
 
-/// The values or the range to read.
 pub(crate) enum Wanted {
     Values(Family, Vec<(Ticket, Bytes)>),
     Range(Ticket, Range, ReadPriority),
@@ -142,13 +140,13 @@ impl Readers {
         self.has_room.notify_all();
     }
 
-    /// Waits for the next load; `None` if the reader must end.
+    /// Waits for the next load; `None` once `ends` has passed, or the readers are closed and the queue is empty.
     fn next(&self, ends: Option<Instant>) -> Option<Load> {
         let mut state = self.state();
         loop {
             let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()));
             if left == Some(Duration::ZERO) && !state.is_closed {
-                // This reader may have been woken for a load.
+                // This reader's time is up. It may have been woken for a load, so pass the wakeup on.
                 self.has_loads.notify_one();
                 return None;
             }
@@ -167,7 +165,7 @@ impl Readers {
         }
     }
 
-    /// Takes back the `unread` loads of a reader after a slow read, and adds readers if too few are idle.
+    /// Requeues the loads that a reader has left `unread` after a slow read, and adds readers if too few are idle.
     fn grow(self: &Arc<Self>, unread: Vec<Load>) {
         let mut state = self.state();
         for load in unread.into_iter().rev() {
@@ -200,7 +198,6 @@ impl Readers {
     }
 }
 
-/// One reader thread.
 struct Reader {
     readers: Arc<Readers>,
     io_wait: IoWait,

@@ -41,7 +41,6 @@ pub struct OpenOptions {
     /// The id of a new store. The id must be random: only this id distinguishes a wiped or copied store from the
     /// original.
     pub new_store_id: StoreId,
-    /// The capacity of the block cache in bytes.
     pub block_cache_bytes: usize,
     /// The bytes of writes held in memory before a flush.
     pub memtable_bytes: usize,
@@ -91,7 +90,7 @@ impl RocksStore {
         let (extensions, accept) = (&options.extensions, options.accept_lost_writes);
         let engine = Engine::open(&path, resources, extensions, lock, accept)?;
         let engine = Arc::new(engine);
-        // Before the first write, which a crowded level 0 would stall.
+        // Set the limits of level 0 before the first write, which a crowded level 0 would stall.
         let limits = Limits::at_opening(&engine);
         let identity = directory::identity(&engine, &path, wanted, &options.settings)?;
         directory::record(&path)?;
@@ -112,6 +111,7 @@ impl RocksStore {
     pub fn close(&self) {
         let threads = self.threads.lock();
         let threads = mem::take(&mut *threads.unwrap_or_else(PoisonError::into_inner));
+        // The store is already closed.
         if threads.is_empty() {
             return;
         }

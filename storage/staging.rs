@@ -30,13 +30,12 @@ const FLUSH_POLL: Duration = Duration::from_millis(2);
 const FLUSH_POLLS_MAX: usize = 250;
 
 enum Request {
-    /// A table and its receiver.
+    /// A table, and the callback that gets it back.
     Stage(Table, Box<dyn FnOnce(Table) + Send>),
     Flush,
     Close,
 }
 
-/// The queue of the staging thread.
 pub(crate) struct Staging {
     requests: SyncSender<Request>,
     /// The bytes of small tables since the last flush for them.
@@ -51,7 +50,8 @@ impl Staging {
         (staging, move || run(&engine, limits, &queued))
     }
 
-    /// A small table never waits in the queue, since commands for its keys wait meanwhile.
+    /// Has the staging thread write the table's file, and then call `staged`. If the table is small or the queue full,
+    /// `staged` gets it at once without a file: commands for the table's keys wait meanwhile.
     pub(crate) fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
         if table.bytes() < STAGED_BYTES_MIN {
             self.count_logged(table.bytes());
@@ -104,6 +104,7 @@ fn flush(engine: &Engine, limits: Limits) -> Limits {
     raised
 }
 
+/// Writes the table's file, and waits a bounded time for a flush of the memtables that overlap the table.
 fn stage(engine: &Engine, table: &mut Table, number: u64, compression: &mut TableCompression) {
     match StagedFile::write(engine.path(), table, number, compression) {
         Ok(file) => table.file = Some(Box::new(file)),

@@ -22,7 +22,7 @@ impl TableLimits {
     /// record written. Reads skip these tables by their Bloom filters. A restart adds up to sixteen small tables.
     pub(crate) const NORMAL: Self = Self { due: 8, full: 24, slowing: 32, stopping: 48 };
 
-    /// A compaction opens all tables of level 0 at once, so a low limit of open files lowers the raised limits.
+    /// The limits during ingestions. They shrink with `open_tables_max`, as a compaction opens all of level 0 at once.
     pub(crate) fn raised(open_tables_max: Option<u32>) -> Self {
         let open_tables = open_tables_max.unwrap_or(u32::MAX);
         let step = u64::from(open_tables / 12).clamp(5, 32);
@@ -52,7 +52,7 @@ impl TableCompression {
         }
     }
 
-    /// Notes the sizes of a table that was written with the compression from [`Self::of`].
+    /// Records the sizes of a written table: if compression saved nothing, the keyspace's next tables skip it.
     pub(crate) fn observe(&mut self, n: u8, record_bytes: u64, file_bytes: u64) {
         let skips = self.skips.entry(n).or_default();
         *skips = match *skips {

@@ -70,7 +70,7 @@ const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
 /// The size from which a record goes into a blob file. At this size a put costs about the same either way.
 pub const BLOB_BYTES_MIN: usize = 4 * 1024;
 
-/// Whether a record is stored behind a stub. An empty value is, since it would look like a stub.
+/// Whether a record is stored as a blob: it is large, or it is empty and so would be mistaken for a stub.
 pub(crate) fn is_blob(record: &[u8]) -> bool {
     !(1..BLOB_BYTES_MIN).contains(&record.len())
 }
@@ -136,7 +136,7 @@ pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32
     options.set_max_open_files(i32::try_from(open_tables_max(files)).unwrap_or(i32::MAX));
 }
 
-/// The limit of RocksDB excludes the log, the manifest, and the files of a flush and a compaction.
+/// The open files that are left for tables, after the log, the manifest, and the files of a flush and a compaction.
 pub(crate) fn open_tables_max(open_files_max: u32) -> u32 {
     let tables = open_files_max.saturating_sub(FILES_BESIDE_TABLES);
     tables.max(OPEN_TABLES_MIN)
@@ -231,7 +231,7 @@ fn divide_memtable(options: &mut Options, bytes: usize) {
 }
 
 /// Adds each partition key to the Bloom filters, so that a query seeks only in the memtables and tables that have it.
-/// Other buckets add nothing. A table records the name, and its filter serves queries only under that name.
+/// Other buckets add nothing. A table's filter serves queries only while the extractor keeps its name.
 fn filter_partition_keys(options: &mut Options) {
     options.set_prefix_extractor(SliceTransform::create(
         "cartwheel.PartitionKey",

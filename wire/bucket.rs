@@ -156,7 +156,6 @@ pub enum BucketDurability {
 }
 
 impl BucketDurability {
-    /// Whether acknowledged writes are synced.
     pub fn is_synced(self) -> bool {
         self == Self::Synced
     }
@@ -268,8 +267,8 @@ impl Bucket {
         r.is_by_zone() || w.is_by_zone() || readers.saturating_add(writers) > n
     }
 
-    /// Whether the creation of `wanted` would give this bucket, except for its id. An application that creates its
-    /// buckets at each start therefore goes on after a change of replication.
+    /// Whether this bucket has the policy `wanted`, apart from its id and a later change of n. So an application that
+    /// creates its buckets at each start keeps working after a change of replication.
     pub fn is_policy_of(&self, wanted: &Self) -> bool {
         let mut wanted = Self { id: self.id, ..wanted.clone() }.resolved();
         if wanted.keyspace() == Keyspace::OWN && Keyspace::unshared(wanted.n).any(|own| own == self.keyspace()) {
@@ -287,7 +286,8 @@ impl Bucket {
         {
             return Ok(());
         }
-        // Loaded scripts must not expire, and no client may select their bucket.
+        // An internal bucket may have its reserved name only if it is linearizable, has no TTL and is no Redis
+        // database: loaded scripts must not expire, and no client may select their bucket.
         let is_internal = self.name == SCRIPTS_BUCKET || self.serves_tables();
         if !is_internal || !self.is_linearizable() || self.ttl_ms > 0 || self.redis_database.is_some() {
             self.check_name()?;
@@ -349,6 +349,7 @@ impl Bucket {
         self.feed_retention_ms > 0
     }
 
+    /// Whether `bytes` exceeds the quota. A quota of zero means no limit.
     pub fn is_over_quota(&self, bytes: u64) -> bool {
         (1..bytes).contains(&self.quota_bytes)
     }
@@ -405,6 +406,7 @@ impl Bucket {
     /// The bucket's levels are capped at `owners`. A request that asks for more replicas than can exist is refused.
     pub fn quorum(&self, options: &QuorumOptions, owners: u8) -> Result<Quorum, RequestError> {
         let n = self.n.min(owners);
+        // A request's zero stands for the bucket's value, `own`.
         let pick = |name: &str, asked: u8, own: u8| match asked {
             0 => Ok(own),
             wanted if wanted <= n => Ok(wanted),

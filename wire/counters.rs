@@ -111,7 +111,6 @@ pub struct OverloadCounters {
 }
 
 impl RequestCounters {
-    /// All requests.
     pub fn all(&self) -> OutcomeCounters {
         let mut all = self.get;
         all += self.put;
@@ -203,7 +202,6 @@ impl RefusalCounters {
 }
 
 impl OutcomeCounters {
-    /// Counts a reply.
     pub fn count<T>(&mut self, outcome: &Result<T, RequestError>) {
         *match outcome {
             Ok(_) => &mut self.ok,
@@ -273,7 +271,6 @@ impl SiblingCounters {
     /// The upper bound of each histogram bucket, in values per read. A key without siblings has one value.
     pub const BOUNDS: [usize; 8] = [0, 1, 2, 4, 8, 16, 32, 64];
 
-    /// Counts a read that returned `values` values.
     pub fn count(&mut self, values: usize) {
         let bucket = Self::BOUNDS.partition_point(|bound| *bound < values);
         self.reads[bucket] += 1;

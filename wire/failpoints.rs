@@ -579,7 +579,6 @@ mod switched {
         REPAIRS_READS.set(on);
     }
 
-    /// Whether read repair is on.
     pub fn repairs_reads() -> bool {
         REPAIRS_READS.get()
     }

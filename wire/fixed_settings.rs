@@ -34,12 +34,10 @@ impl FixedSettings {
     /// Key of the stored settings, in the family of node metadata.
     pub const KEY: &'static [u8] = b"fixed-settings";
 
-    /// Encodes the settings for the store.
     pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    /// Decodes stored settings.
     pub fn decode(stored: &[u8]) -> Result<Self, DecodeError> {
         decode_value(stored)
     }
@@ -49,7 +47,8 @@ impl FixedSettings {
         self.secret == secret || self.second_secret == Some(secret)
     }
 
-    /// Compares a store's settings with those of its node. One secret in common is enough: the node may have missed a step.
+    /// Checks stored settings against the configured ones. One shared secret is enough: the node may have missed a step
+    /// of a secret's rotation.
     pub fn check_stored(&self, wanted: &Self) -> Result<(), SettingConflict> {
         let shares_a_secret =
             [wanted.secret].into_iter().chain(wanted.second_secret).any(|secret| self.accepts(secret));

@@ -46,7 +46,7 @@ impl BucketId {
         1 << (self.0 % u32::BITS)
     }
 
-    /// An id from random bits, for this kind of bucket and with the bit at this position.
+    /// A random id whose top four bits tag the kind of bucket, and whose low five bits put its `bit` at `position`.
     pub fn drawn(random: u32, (is_ordered, is_partitioned): (bool, bool), position: u32) -> Self {
         let tag = match (is_ordered, is_partitioned) {
             (false, false) => PLAIN_TAG,

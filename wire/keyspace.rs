@@ -33,7 +33,7 @@ impl Keyspace {
         self.initial_n() > 0 && self.0 < u8::MAX
     }
 
-    /// The keyspaces that buckets with this n may have for their own: 15, or 14 for n = 15.
+    /// The keyspaces that a bucket with this n may get for itself alone. There are 15 of them, or 14 for n = 15.
     pub fn unshared(n: u8) -> impl Iterator<Item = Self> {
         let numbers = (1..NUMBERS_PER_N).map(move |index| Self(index * NUMBERS_PER_N + n % NUMBERS_PER_N));
         numbers.filter(|keyspace| keyspace.is_valid())
@@ -44,7 +44,7 @@ impl Keyspace {
         self.0 < NUMBERS_PER_N
     }
 
-    /// This keyspace as the optional field beside an n: left out if it has that number.
+    /// The value for an optional `keyspace` field beside `n`: `None` if the keyspace's number is `n`, the default.
     pub fn unless_named_by(self, n: u8) -> Option<Self> {
         if self.0 == n { None } else { Some(self) }
     }

@@ -45,7 +45,6 @@ impl Phase {
     const ALL: [Self; 6] =
         [Self::Announced, Self::WritingBoth, Self::Copying, Self::ReadingNew, Self::Closing, Self::Stable];
 
-    /// The next phase; `None` after the last one.
     pub fn next(self) -> Option<Self> {
         Self::ALL.get(usize::from(u8::from(self)) + 1).copied()
     }

@@ -42,7 +42,6 @@ pub struct IncarnationId(pub u64);
 pub struct ShardId(pub u16);
 
 impl ShardId {
-    /// The shard as an index into a list of shards.
     pub fn index(self) -> usize {
         usize::from(self.0)
     }

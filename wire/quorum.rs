@@ -55,7 +55,7 @@ impl QuorumKind {
         }
     }
 
-    /// The number of owners that this level requires; zero for `local` and `each`.
+    /// The number of owners that this level requires; zero for `local`, `each`, and an unresolved `quorum` or `all`.
     pub fn count(self) -> u8 {
         match self {
             Self::Count(count) => count,

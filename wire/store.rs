@@ -111,6 +111,7 @@ pub struct StoreAge {
 }
 
 impl StoreAge {
+    /// Whether both ages are of the same store, and this one is the earlier.
     pub fn is_before(self, other: Self) -> bool {
         self.store == other.store && (self.start, self.exchanges) < (other.start, other.exchanges)
     }

@@ -69,8 +69,8 @@ impl Bucket {
         self.holds_indexes() || self.name == TABLES_BUCKET
     }
 
-    /// The time by which a reader of stored records judges their expiries. No item of a table has expired by it: only
-    /// the item's proposer can tell whether the table's time to live still applies.
+    /// The time with which a reader of stored records compares their expiries: `now`, or for a table a time before all
+    /// expiries, since only an item's proposer can tell whether the table's time to live still applies.
     pub fn time_of_expiry(&self, now: WallTime) -> WallTime {
         if self.table.is_some() { WallTime::BEFORE_ALL_EXPIRIES } else { now }
     }

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct Moment(u64);
 
 impl Moment {
-    /// The moment this many microseconds after the clock's zero.
     pub const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }

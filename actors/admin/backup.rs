@@ -36,6 +36,7 @@ impl BackupAdmin {
         Self(self.0.on_behalf_of(envelope), Arc::clone(&self.1))
     }
 
+    /// Records the end time of a backup in the cluster metadata.
     async fn record(self, wait: Duration) -> Result<(), RequestError> {
         let (command, now) = (self.0.command_id(0, false), self.0.layouts.cluster_clock.now());
         let revised = self.0.revise(wait, |ring| ring.with_command(command, || Ok(Some(ring.with_backup(now)))));

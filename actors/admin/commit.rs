@@ -150,7 +150,7 @@ impl LayoutAdmin {
             let proposed = self.peers.call_within(member.node, proposed, PROPOSAL_TIMEOUT);
             match proposed.await {
                 Ok(epoch) => return Ok(epoch),
-                // This member may refuse the layout because the silent member has had it chosen.
+                // An earlier member that did not reply may have had the layout chosen, which can cause this refusal.
                 Err(CallError::Refused(error)) if may_be_proposed => return Err(undecided(error)),
                 Err(CallError::Refused(error)) => return Err(error),
                 Err(error) => tracing::debug!(%error, "a member could not propose a layout"),
@@ -162,7 +162,7 @@ impl LayoutAdmin {
     }
 }
 impl MetadataAdmin {
-    /// The old members vote that the change is never confirmed, and then choose the epoch that undoes it.
+    /// Cancels the layout change: the old members vote never to confirm it, and then choose the epoch that undoes it.
     pub(super) async fn cancel(self, command: CommandId, wait: Duration) -> Result<ClusterDescription, RequestError> {
         let layouts = &self.layouts;
         layouts.authorize_afresh().await?;
@@ -204,6 +204,7 @@ impl MetadataAdmin {
                     // Paxos needs the newest revision. If this fails, the proposal fails too.
                     let _ = layouts.ring_actor.send(Follow(state)).await;
                 }
+                // The voter has refused to cancel, which counts as a vote to confirm the change.
                 Ok(None) => confirmed += 1,
                 Err(_) => {}
             }
@@ -246,7 +247,8 @@ impl LayoutAdmin {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// A closed link to a member counts as connected, but one to a node that waits to join has to open.
+    /// This node's connected peers and disk usage. A closed on-demand link counts as connected if the peer is a member;
+    /// a peer that waits to join must reply to a call.
     pub(super) async fn readiness(self) -> Readiness {
         let (ring, this) = (self.ring.current(), &self);
         let connected = self.peers.nodes().map(async |node| {

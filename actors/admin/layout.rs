@@ -103,10 +103,10 @@ impl LayoutAdmin {
         })
     }
 
-    /// Authorizes a command that takes effect by gossip against the newest users that the members have.
+    /// Fetches the members' newest users if possible, and authorizes the command. For commands that spread by gossip.
     pub(super) async fn authorize_afresh(&self) -> Result<(), RequestError> {
         if self.authority.as_ref().is_some_and(|own| own.principal != Principal::Anonymous) {
-            // The recovery from the loss of a majority needs these commands too.
+            // Ignore a failure: operators need these commands to recover from the loss of a majority.
             let _ = self.shards.unknown.buckets.ask.send(AskForBuckets).await;
         }
         self.authorize(&self.ring.current())

@@ -89,7 +89,8 @@ impl MetadataAdmin {
         Self { layouts: self.layouts.on_behalf_of(envelope), ..self.clone() }
     }
 
-    /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
+    /// The id of a command. A command without one (`request` is 0) gets a random id, by which this node detects that
+    /// another proposer has completed its proposal.
     pub(super) fn command_id(&self, request: u64, is_repeated: bool) -> CommandId {
         if request == 0 || failpoints::is_planted(PlantedBug::IgnoreCommandIds) {
             return CommandId { request: self.layouts.entropy.fork().next_u64(), is_repeated: false };
@@ -143,8 +144,8 @@ impl MetadataAdmin {
         Ok(BucketDescription { bucket })
     }
 
-    /// Once a linearizable bucket exists, a rebuilding store needs all owners, and so do the new stores of a new cluster.
-    /// Fails if rebuilds leave no majority of complete stores: the bucket could serve no request.
+    /// Waits for the members' rebuilds before a linearizable bucket is created: afterwards a rebuild needs all owners,
+    /// even in a new cluster. Fails at `until` if no majority of stores is complete: the bucket could serve no request.
     async fn wait_for_rebuilds(&self, until: Moment) -> Result<(), RequestError> {
         let LayoutAdmin { node, ring, peers, clock, .. } = &self.layouts;
         loop {
@@ -228,7 +229,7 @@ impl MetadataAdmin {
         let LayoutAdmin { node, peers, .. } = &self.layouts;
         let next = |ring: &Ring| {
             let members = self.layouts.describe().members;
-            // The link to a newer node has only the version of this node.
+            // Use the gossiped versions: a link negotiates no version above this node's own.
             let newest = members
                 .iter()
                 .filter(|member| !member.is_gone())
@@ -318,7 +319,7 @@ impl MetadataAdmin {
             let next = ring.with_derived_buckets(next, &mut *self.layouts.entropy.fork());
             let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
                 Ok(next) => next,
-                // The clocks may be measured in a moment.
+                // Retry: the next clock measurement may give this node a verified time.
                 Err(error) => {
                     self.pause_or_fail(refusal(error), deadlines).await?;
                     continue;
@@ -363,12 +364,13 @@ impl MetadataAdmin {
         Err(RequestError::LayoutRefused { cause })
     }
 
-    /// Both are short, so that the client gets an error before its own timeout.
+    /// The time limits of a request. Both are below `wait`, so that the client gets an error before its own timeout.
     pub(super) fn deadlines(&self, wait: Duration) -> Deadlines {
         Deadlines { last_attempt: self.layouts.clock.now().after(wait / 2), vote: VOTE_TIMEOUT.min(wait * 3 / 5) }
     }
 
-    /// Prepares another attempt: only nodes with the same revision can vote together.
+    /// Returns `error` if the time for attempts is over. Otherwise syncs layouts with the peers and pauses before the
+    /// next attempt: only nodes with the same revision can vote together.
     async fn pause_or_fail(&self, error: RequestError, deadlines: Deadlines) -> Result<(), RequestError> {
         if self.layouts.clock.now() >= deadlines.last_attempt {
             return Err(error);

@@ -34,7 +34,6 @@ const TROUBLED_PEERS_MAX: usize = 16;
 
 /// Facts about the host machine.
 pub trait HostFacts: Send + Sync {
-    /// The version of the program.
     fn version(&self) -> String;
 
     fn process_id(&self) -> u32;
@@ -56,7 +55,6 @@ pub trait HostFacts: Send + Sync {
 pub struct StatusAdmin {
     pub identity: PeerIdentity,
     pub host: Arc<dyn HostFacts>,
-    /// The start time of the node.
     pub started: Moment,
     /// A weak reference, because the handlers may outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
@@ -80,7 +78,6 @@ pub struct StatusAdmin {
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     pub slice_clock_origins: Snapshot<u64>,
-    /// The rebuild of the store.
     pub rebuild: Arc<StoreRebuild>,
     pub extensions: Vec<Inspection>,
     /// False while the node starts or drains.
@@ -162,7 +159,6 @@ impl StatusAdmin {
         })
     }
 
-    /// The stats of each shard.
     pub(super) fn shards(&self) -> Vec<ShardStats> {
         self.shards.stats.iter().map(|own| own.lock().clone()).collect()
     }
@@ -210,8 +206,9 @@ impl StatusAdmin {
         status.collect()
     }
 
-    /// In a large cluster only the neighbours and a few peers that are not up, or the statuses would grow with the square of
-    /// its size. A running peer comes first, since only its peers can tell that they don't reach it.
+    /// The peers in this node's status. A large cluster reports only the neighbours and a few peers that are not up, or
+    /// the statuses would grow with the square of its size. Peers that gossip shows as running come first, since only
+    /// other nodes can report that such a peer is unreachable.
     fn few_peers(&self, shards: &[ShardStats]) -> Vec<PeerStatus> {
         let (ring, gossip, mut peers) = (self.shards.ring.current(), self.members.current(), self.peers(shards));
         if !ring.layout().is_large() {
@@ -297,6 +294,7 @@ pub fn routes(router: &mut Router, layouts: LayoutAdmin) {
 async fn survey(layouts: &LayoutAdmin, last: &Last) -> Vec<MemberStatus> {
     let asked = layouts.clock.now();
     let mut last = last.lock().await;
+    // Reuse the last survey only if it began after this request arrived.
     if last.0 <= asked {
         let began = layouts.clock.now();
         let members = layouts.describe().members.into_iter().filter(|member| !member.is_gone());

@@ -91,8 +91,8 @@ impl AntiEntropyActor {
         }));
     }
 
-    /// Peers detect a restored backup by the age of the store (decision 47), which must reach them also while repair is
-    /// paused or one exchange takes long.
+    /// Sends the store's age to the next peer if no exchange has begun for two intervals (repair is paused or slow).
+    /// Peers need the age to detect a restored backup (decision 47).
     fn announce_age(&mut self, context: &mut Context<Self>) {
         let is_overdue = self.node.now().since(self.began) > self.node.repair_interval() * 2;
         if !is_overdue || self.node.rebuild.is_rebuilding() {
@@ -107,7 +107,8 @@ impl AntiEntropyActor {
         context.spawn(async move { Exchanges(&node).announce_age(peer).await }.into_actor(self));
     }
 
-    /// The comparison of a large partition key reads all its records on both nodes, which must not delay other keys.
+    /// While an exchange is overdue, starts a second one that skips large partition keys. Comparing such a key reads
+    /// all its records on both nodes, which must not delay the repair of other keys.
     fn exchange_beside_overdue(&mut self, context: &mut Context<Self>) {
         let is_overdue = self.timer.is_none() && self.node.now().since(self.began) > self.node.repair_interval();
         if !is_overdue || self.has_side_exchange || !self.node.ring().has_partitioned_buckets() {
@@ -149,6 +150,7 @@ impl AntiEntropyActor {
     fn follow(&mut self) -> View {
         let ring = self.node.ring();
         let (view, peers) = (ring.layout().view(), self.node.exchange_peers(&ring));
+        // If the view or the peers have changed, the results of past exchanges no longer count.
         if self.following.replace((view, peers.clone())) != self.following {
             self.schedule.peers_are(peers);
             self.proofs = Proofs::default();

@@ -48,7 +48,8 @@ impl NodeContext {
         self.survey_sizes().await.into_iter().map(|(_, size)| size).collect()
     }
 
-    /// A survey asks a third of the members, so in a large cluster only the first member that is up and not sick makes it.
+    /// The sizes of all buckets. A survey asks a third of the members, so a large cluster gets the result from its
+    /// first member that is up and not sick. If that call fails, this node runs the survey itself.
     async fn shared_sizes(&self) -> Vec<(BucketId, BucketSize)> {
         let (ring, gossip) = (self.ring(), self.members.current());
         let is_up = |member| gossip.phi(member, self.now()) < PHI_DOWN;

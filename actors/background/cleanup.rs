@@ -119,7 +119,8 @@ impl CleanupJob<'_> {
         Ok((slices, records))
     }
 
-    /// `common` is the minimum of the owners' clocks, if all owners have reported theirs.
+    /// Drops a slice as one range if possible, and otherwise drains it record by record. `common` is the minimum of the
+    /// owners' slice clocks; `None` unless all owners have reported theirs.
     async fn drop_or_drain(
         self,
         slice: SliceId,
@@ -135,7 +136,7 @@ impl CleanupJob<'_> {
         }
     }
 
-    /// Hands off the records that the owners' clocks don't imply, and drops the others. `None` if records remain.
+    /// Hands off the records that the owners' clocks don't cover, then drops the whole slice. `None` if records remain.
     async fn drop_slice(
         self,
         slice: SliceId,

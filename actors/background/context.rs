@@ -131,7 +131,7 @@ impl NodeContext {
         join_all(clocks).await.into_iter().flatten().collect()
     }
 
-    /// Waits until all that the replicas have queued is synced. The store writes in order.
+    /// Waits until every write that the replicas have queued is synced. The store writes in order.
     pub(crate) async fn barrier(&self) -> Result<(), RequestError> {
         self.shards.read_slices(&[]).await?;
         self.save_store_state().await

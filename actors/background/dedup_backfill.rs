@@ -133,6 +133,7 @@ async fn backfill_histories(node: &NodeContext, oldest: WallTime) -> Result<(), 
         peers.sort_by_key(|peer| !node.is_healthy(*peer));
         for peer in peers {
             match backfill_from(node, peer, pull.clone(), oldest).await {
+                // This peer has sent no entries, so ask the next one.
                 Ok(0) => {}
                 Ok(_) => break,
                 Err(error) => {
@@ -145,7 +146,7 @@ async fn backfill_histories(node: &NodeContext, oldest: WallTime) -> Result<(), 
     Ok(())
 }
 
-/// Returns the bytes that the peer has sent.
+/// Copies a dedup history from a peer, page by page. Returns the bytes received.
 async fn backfill_from(
     node: &NodeContext,
     peer: NodeId,

@@ -57,7 +57,7 @@ impl Deliveries<'_> {
         let hints = read.entries.iter().filter(|(_, value)| !self.forgets(value));
         let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
         let hints = Vec::from_iter(hints);
-        // The clocks cost a round trip and a few kilobytes, which only a backlog is worth.
+        // Fetch the owners' clocks only for a backlog of several pages: they cost a round trip and a few kilobytes.
         let known = if read.whole && after.is_empty() { None } else { self.known_in_remote_zones(&hints).await };
         let report = self.hand_off_all(hints.into_iter(), known.as_ref(), at_once).await;
         permit.finish(StepReport { remote, ..report });

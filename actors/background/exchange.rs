@@ -41,7 +41,6 @@ pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Why an exchange ended early.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExchangeError {
-    /// The peer did not reply.
     #[error(transparent)]
     Peer(#[from] CallError),
     /// This node could not read its own trees or records.
@@ -254,8 +253,9 @@ impl Exchanges<'_> {
         (self.0.shards.ring.read().layout().view(), self.0.rebuild.is_rebuilding())
     }
 
-    /// A throttled exchange can last for hours. After a layout change cleanup may drain the records that it has pulled, and
-    /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
+    /// Fails if the layout has changed or a rebuild has begun since the start of an exchange, which can last for hours.
+    /// After a layout change cleanup may drain the pulled records, and the merged clocks would then cover records that
+    /// this node lacks. A rebuild must not wait for the exchange either.
     pub(super) fn check_conditions(self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
         let has_changed = now != view && !failpoints::is_planted(PlantedBug::ExchangeAcrossLayouts);

@@ -63,7 +63,7 @@ impl ExpiryPass<'_> {
         Ok(())
     }
 
-    /// `None` if the range is empty, or the job is paused.
+    /// Expires the records of the first index entries in `range`. `None` if the range is empty, or the job is paused.
     async fn step(&mut self, range: &ExpiryEntries) -> Result<Option<Step>, RequestError> {
         // Most passes find nothing, and need no permit.
         if self.read(range, 1).await?.is_empty() {

@@ -94,6 +94,7 @@ impl Actor for GcActor {
         let mut was_restoring = false;
         context.run_interval(FOLLOW_INTERVAL, move |actor, _| {
             let is_restoring = actor.follow().restoring().is_some();
+            // Report during a restore, and once more after its end.
             if std::mem::replace(&mut was_restoring, is_restoring) || is_restoring {
                 actor.report_wait();
             }

@@ -23,7 +23,8 @@ pub(super) const COMPACTION_POLL: Duration = Duration::from_millis(20);
 pub(super) struct Ingestion<'a>(pub(super) &'a NodeContext);
 
 impl Ingestion<'_> {
-    /// Ingestions ignore the write stalls of RocksDB, and clients should not compete with a stream and its compaction.
+    /// Waits out a compaction backlog: ingestions ignore the write stalls of RocksDB, and clients should not compete
+    /// with both a stream and its compaction.
     pub(super) async fn wait_for_compactions(self) {
         while self.has_compaction_backlog() {
             tokio::time::sleep(COMPACTION_POLL).await;
@@ -84,7 +85,7 @@ pub(super) struct Hold<'a> {
 }
 
 impl<'a> Hold<'a> {
-    /// Returns once range reads show every earlier change of the keys from `from` up to `until`.
+    /// Holds the keys from `from` up to `until`. Returns once range reads show every earlier change of these keys.
     pub(super) async fn take(
         node: &'a NodeContext,
         slice: SliceId,

@@ -106,7 +106,7 @@ impl LocalRecords<'_> {
         }
     }
 
-    /// Locates a stored key; `None` if this node does not know the key's bucket.
+    /// Locates a stored key; `None` unless the key is valid, and this node knows its bucket and owns the key.
     pub(super) fn target(self, key: Bytes) -> Option<Target> {
         let key = StoredKey::parse(key).ok()?;
         let ring = self.0.ring();
@@ -177,7 +177,7 @@ impl LocalRecords<'_> {
     }
 }
 
-/// In a synced bucket, a read must return nothing that a power cut could lose.
+/// Builds a replica command. It is synced in a synced bucket, where no read may return what a power cut could lose.
 fn command(requester: Requester, target: &Target, action: Action) -> Command<Requester> {
     Command {
         requester,

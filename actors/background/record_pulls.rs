@@ -189,7 +189,7 @@ impl RecordPulls<'_> {
         let theirs = exchange.clock(node.slice);
         let contents = ContentsRead::new(node, self.0.partition_bits(), theirs);
         let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
-        // Only then is it certain that the peer knows parts.
+        // Read in parts only if a partitioned bucket exists, which proves that the peer supports parts.
         if self.0.shards.ring.read().has_partitioned_buckets() {
             contents = contents.part_after(after);
         }

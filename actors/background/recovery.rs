@@ -41,7 +41,7 @@ pub async fn recover(node: Arc<NodeContext>) {
 pub(super) struct Fences<'a>(pub(super) &'a NodeContext);
 
 impl Fences<'_> {
-    /// Returns whether a fence was set.
+    /// Sets the fences of the slices whose recovery needs one. Returns whether any fence was set.
     async fn begin_recoveries(self) -> Result<bool, RequestError> {
         let ring = self.0.ring();
         let stage = Stage::of(ring.layout().view());
@@ -108,7 +108,7 @@ impl Fences<'_> {
         Ok(fences)
     }
 
-    /// Returns the owners whose stores have lost writes.
+    /// Runs one step of a fence at the owners. Returns the owners whose stores have lost writes.
     async fn step(self, fence: &mut Fence, stage: Stage) -> Vec<NodeId> {
         let call = async |(owner, rounds)| {
             Some((owner, self.0.peers.call(owner, PromisesRaise { stage, rounds }).await.ok()?))
@@ -148,7 +148,8 @@ impl Fences<'_> {
         Ok(PromisesRaised { rounds, has_lost: self.0.rebuild.has_lost(), recovered: Some(recovered) })
     }
 
-    /// The store writes in order, so this syncs the submitted promises, and shows all earlier votes to an exchange.
+    /// Syncs the submitted promises, and makes all earlier votes visible to an exchange. Any synced write does both,
+    /// since the store writes in order.
     async fn sync(self) -> Result<(), RequestError> {
         self.0.save_store_state().await
     }

@@ -17,7 +17,7 @@ use crate::shard::AtReplica;
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 pub async fn release_slices(node: Arc<NodeContext>) {
-    // A request from an earlier view can store a record for as long as a record may be in flight.
+    // The last view seen, and the time until which a request from an earlier view may still store a record.
     let mut settled = (None, node.now());
     let record_life = Duration::from_millis(node.config.max_write_age_ms.into()) / 3;
     loop {
@@ -34,6 +34,7 @@ pub async fn release_slices(node: Arc<NodeContext>) {
     }
 }
 
+/// Marks this former holder's slices as released, once it stores no record of the preference lists that it has left.
 async fn release(node: &NodeContext, ring: &Ring) -> Result<(), RequestError> {
     let epoch = &ring.layout().state().epoch;
     let Some(former) = epoch.former_holders.iter().find(|former| former.node == node.node) else {

@@ -83,7 +83,7 @@ impl SliceStreams<'_> {
         Ok(exchange)
     }
 
-    /// Returns the number of records that were stored.
+    /// Asks the peers which of `slices` they can stream, and streams these. Returns the number of records stored.
     async fn stream_all(self, kind: JobKind, slices: &BTreeSet<SliceId>) -> Result<u64, ExchangeError> {
         let (ring, began_in, mut streams) = (self.0.ring(), Exchanges(self.0).conditions(), Streams::default());
         let sources = self.0.exchange_peers(&ring);
@@ -181,7 +181,8 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Names the wait in `cartwheel jobs` at each poll, since a step of another stream clears the name.
+    /// Waits out a compaction backlog. Each poll shows the wait in `cartwheel jobs` again: other streams' steps clear
+    /// it.
     async fn wait_for_compactions(&self) {
         let scheduler = &self.node.scheduler;
         if !Ingestion(self.node).has_compaction_backlog() {

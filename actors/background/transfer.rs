@@ -136,7 +136,8 @@ impl TransferActor {
     }
 
     fn failed(&mut self, kind: JobKind, source: NodeId, error: &ExchangeError) {
-        // A source that was not asked may have the only replica of a write with a low consistency level (w).
+        // A pause or an outdated exchange is no failure of the source, which may have the only replica of a write with
+        // a low consistency level (w).
         if !matches!(error, ExchangeError::Paused(_) | ExchangeError::Outdated) {
             self.rebalance.failed(source, self.node.ring().layout().view());
             self.node.scheduler.set_wait(kind, Some(format!("{source}: {error}")));

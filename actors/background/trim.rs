@@ -25,7 +25,8 @@ pub async fn trim(node: Arc<NodeContext>) {
     futures::join!(count_service_time(&node), passes);
 }
 
-/// No watch can read the log of a node that is down or cut off, so that time does not count.
+/// Counts the seconds in which a majority confirms this node's clock. Time spent down or cut off does not count, since
+/// no watch can read the log then.
 async fn count_service_time(node: &NodeContext) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -25,7 +25,6 @@ pub enum CallError {
     /// `NodeHandle::data`.
     #[error("kind {kind} is reserved for nodes; use NodeHandle::data to access keys")]
     NotOfExtensions { kind: Kind },
-    /// The peer did not reply in time.
     #[error("no reply from {peer} within {wait:?}")]
     TimedOut { peer: NodeId, wait: Duration },
     /// The peer replied with an error.

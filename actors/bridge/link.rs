@@ -55,7 +55,6 @@ impl PeerIdentity {
     }
 }
 
-/// The timeouts of links.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOptions {
     /// The timeout of connect and handshake together.
@@ -144,7 +143,6 @@ impl Link {
         })
     }
 
-    /// The node at the other end.
     pub fn peer(&self) -> NodeId {
         self.peer
     }

@@ -25,7 +25,6 @@ use crate::runtime::Snapshot;
 pub struct LinkKeeper {
     pub links: Links,
     pub identity: PeerIdentity,
-    /// The timeouts of new links.
     pub options: LinkOptions,
     /// The addresses of the other founding members.
     pub configured: BTreeMap<NodeId, String>,

@@ -16,7 +16,7 @@ pub struct PeerConnections {
 }
 
 impl PeerConnections {
-    /// Returns whether this is the first connection of the incarnation.
+    /// Registers a peer's connection. Returns whether it is the first connection of the incarnation.
     pub fn add(&self, peer: NodeId, incarnation: IncarnationId, outbox: &Arc<Outbox>) -> bool {
         let mut inbound = self.inbound();
         let connections = inbound.entry(peer).or_default();

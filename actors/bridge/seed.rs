@@ -17,7 +17,6 @@ use tokio::time::{sleep, timeout};
 use crate::frames::{FrameReader, ReadError, request_frame, send};
 use crate::runtime::{Runtime, StoreRebuild, Stream};
 
-/// The timeout of a seed's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A member of the cluster that a node joins.

@@ -17,7 +17,7 @@ use futures::future::join_all;
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
 
-/// How often the actor looks whether a round of measurements is due, as it is at once after a suspend.
+/// How often the actor checks whether a round of measurements is due. After a suspend, a round is due at once.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The longest wait for a peer's clock. A frozen peer delays the readings of the others by this time.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -59,7 +59,8 @@ impl ClockWatch {
         self.snapshot.replace(Some(self.offsets.clone()));
     }
 
-    /// Asks all watched peers, since the queries also find the links that have gone silent.
+    /// Whether the watched members confirm this node's time, and fewer than half of all members are silent. All watched
+    /// peers are asked, since the queries also detect silent links.
     async fn is_confirmed_by_neighbours(&self) -> bool {
         let (ring, watched) = (self.ring.current(), self.peers.watched());
         let readings = join_all(watched.iter().map(|peer| self.ask(*peer))).await;
@@ -71,7 +72,7 @@ impl ClockWatch {
                 None => silent += 1,
             }
         }
-        // Each member that counts as down is watched, so a minority soon finds that it is one.
+        // Every member that is down is watched, so a node in a minority soon fails this check.
         2 * silent < ring.layout().members().len()
             && self.offsets.is_confirmed_by(&sample, (self.clock.now(), self.clock.wall()))
     }

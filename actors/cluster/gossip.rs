@@ -49,7 +49,6 @@ pub struct GossipParts {
     pub clock: Arc<dyn Clock>,
     /// The randomness for choosing gossip peers.
     pub entropy: Box<dyn Entropy + Send>,
-    /// The time between two rounds.
     pub round: Duration,
     /// Publishes the newest member list to all readers.
     pub snapshot: Snapshot<Gossip>,
@@ -206,6 +205,7 @@ impl GossipActor {
         }
     }
 
+    /// Applies the ring's force-removals, saves the member list if it has changed, publishes it, and updates the links.
     fn share(&mut self) {
         let ring = self.parts.links.ring.current();
         self.gossip.force_remove(ring.layout().lineage().lost());

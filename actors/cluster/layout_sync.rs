@@ -38,7 +38,6 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct LayoutSource {
     pub peers: Peers,
-    /// The ring, with the known buckets.
     pub ring: Snapshot<Ring>,
     /// Adopts fetched layouts.
     pub ring_actor: Addr<RingActor>,
@@ -248,7 +247,6 @@ impl Handler<PeerUp> for LayoutSyncActor {
 /// Bucket lookup for requests. Before reporting a bucket as missing, the node asks its peers for new buckets.
 #[derive(Clone)]
 pub struct KnownBuckets {
-    /// The ring, with the buckets that this node knows.
     pub ring: Snapshot<Ring>,
     /// Asks the peers for unknown buckets.
     pub ask: Recipient<AskForBuckets>,

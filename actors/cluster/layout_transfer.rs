@@ -59,7 +59,7 @@ pub(super) async fn ask_to_accept(
     peers.call_within(voter, LayoutAccept { epoch: epoch.clone(), ballot }, wait).await
 }
 
-/// Adds the handlers of the deltas.
+/// Adds the handlers of layout deltas. A push replies `false` if this node lacks the base of the delta.
 pub fn layout_routes(node: NodeId, ring: &Snapshot<Ring>, actor: &Addr<RingActor>, router: &mut Router) {
     router.to_actor::<LayoutAcceptDelta, _>(node, actor);
     let snapshot = ring.clone();

@@ -11,7 +11,6 @@ use super::gossip::{ChangeState, ExchangeAll, GossipActor};
 use crate::bridge::Call;
 use crate::runtime::Snapshot;
 
-/// The members as a node knows them.
 #[derive(Clone)]
 pub struct Members {
     pub(crate) snapshot: Snapshot<Gossip>,

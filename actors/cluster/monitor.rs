@@ -48,7 +48,7 @@ impl MonitorHandle {
         }
     }
 
-    /// Resolves once one of the nodes for which a request waits is not healthy, and has them probed once they are late.
+    /// Resolves once an `awaited` node is unhealthy. If the wait gets long, asks the monitor to probe these nodes.
     pub async fn any_unhealthy(&self, awaited: &[NodeId]) {
         if awaited.is_empty() {
             return std::future::pending().await;
@@ -157,7 +157,8 @@ impl MonitorActor {
         }
     }
 
-    /// A closed link on demand is no sign of a failure, so its peer is monitored only once a request waits for it.
+    /// Gives the monitor the members and their incarnations. A closed on-demand link is no sign of a failure, so its
+    /// peer is monitored only once a request waits for it.
     fn update_members(&mut self) {
         let (ring, own) = (self.parts.ring.read(), self.parts.peers.own());
         let (mut members, mut closed) = (BTreeMap::new(), 0);

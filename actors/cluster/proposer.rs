@@ -38,7 +38,7 @@ pub enum ProposalError {
 }
 
 impl ProposalError {
-    /// `is_down` says whether gossip has a member as down.
+    /// Converts this error to `LayoutUndecided`, with advice. `is_down` says whether gossip shows a member as down.
     pub fn undecided(self, is_down: impl Fn(NodeId) -> bool) -> RequestError {
         let cause = match &self {
             Self::Missing(missing) => format!("{missing}: {}", missing.advice(is_down)),
@@ -58,7 +58,6 @@ pub struct Proposer<'a> {
     pub lost_races: u64,
     /// Jitter for the retries of competing proposers.
     pub entropy: Box<dyn Entropy + Send>,
-    /// The timeout of a vote.
     pub timeout: Duration,
 }
 

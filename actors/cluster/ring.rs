@@ -188,7 +188,8 @@ impl Handler<Follow> for RingActor {
     type Result = ResponseActFuture<Self, Result<(), RequestError>>;
 
     fn handle(&mut self, Follow(state): Follow, context: &mut Self::Context) -> Self::Result {
-        // Once an old copy followed the cluster's layout, no peer could prove that the copy has decided alone.
+        // Check first: after an old copy of a store has adopted the cluster's layout, no peer can prove that the copy
+        // has committed a layout alone.
         let checked = self.completeness.lock().check_growth(&self.newest(), state.last_growth().as_ref());
         if let Err(error) = checked {
             if let CopyError::Outdated(outdated) = error {
@@ -266,7 +267,7 @@ impl Handler<PeerHasVersion1> for RingActor {
 
     fn handle(&mut self, _: PeerHasVersion1, context: &mut Self::Context) {
         context.run_later(OTHER_PEERS_WAIT, |actor, _| {
-            // A later layout, or the node's own past, proves that the peer is only behind.
+            // Stop only a new store that still has the founding layout. Otherwise the peer is merely behind.
             if actor.is_new && actor.newest().epoch.after == Revision::default() {
                 (actor.fatal)(&UnsupportedCluster::Version1.to_string());
             }

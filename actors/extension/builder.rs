@@ -174,7 +174,6 @@ fn declaration<M: Message>(extension: &'static str, reach: Reach) -> Declaration
 
 /// An extension with its settings, for one start of one node.
 pub(super) trait Prepared {
-    /// The extension's name.
     fn name(&self) -> &'static str;
 
     /// Registers a handler for each message of the extension.

@@ -44,7 +44,6 @@ impl Registered {
         Arc::clone(&self.kinds)
     }
 
-    /// Adds the handlers of the extensions.
     pub fn routes(&self, shards: &Arc<dyn Shards>, router: &mut Router) {
         for extension in &self.extensions {
             extension.routes(shards, router);

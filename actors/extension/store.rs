@@ -84,7 +84,6 @@ pub enum ExtensionStoreError {
 }
 
 impl ExtensionStore {
-    /// Opens the store of the extension with this name and index.
     pub(super) fn open(
         name: &'static str,
         index: usize,

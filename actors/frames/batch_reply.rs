@@ -73,7 +73,7 @@ impl BatchReply {
         Ok(())
     }
 
-    /// `reserved` are the bytes that the item has reserved before its read.
+    /// Stores the outcome of one item, and replies after the last. The item has `reserved` bytes from before its read.
     pub(super) fn fill(&self, slot: usize, outcome: Result<Bytes, RequestError>, reserved: usize) {
         {
             let mut slots = self.slots();
@@ -99,7 +99,7 @@ impl BatchReply {
         slots.outcomes.clear();
         slots.held.set(0);
         if let Some(mut reply_to) = slots.reply_to.take() {
-            // The items have had their room.
+            // Each item has passed the memory check, so the whole reply counts as reserved.
             reply_to.reserved = Some(Box::new(self.account.hold(body.len())));
             reply_to.reply(Ok(ClientReply::Encoded(body)));
         }

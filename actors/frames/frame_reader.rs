@@ -66,7 +66,6 @@ pub enum ReadError {
     /// The remote side closed the connection, or the connection broke.
     #[error("connection closed: {0}")]
     Ended(#[from] std::io::Error),
-    /// Malformed bytes.
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// A reply arrived on a connection that accepts only requests.
@@ -144,7 +143,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         &self.buffer
     }
 
-    /// Total bytes received.
     pub fn received(&self) -> u64 {
         self.received
     }
@@ -279,7 +277,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 }
 
 impl Chunks {
-    /// Adds a chunk. Memory grows by received bytes, never by an announced length.
+    /// Adds a chunk, and returns the frame after its last chunk. Memory grows by received bytes, not announced lengths.
     fn join(&mut self, chunk: &Frame) -> Result<Option<Frame>, ReadError> {
         let joined = self.streams.entry(chunk.call).or_default();
         joined.extend_from_slice(&chunk.body);

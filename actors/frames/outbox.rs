@@ -17,7 +17,6 @@ use tokio::sync::Notify;
 use super::input_buffer::KEPT_BUFFER_LEN;
 use crate::runtime::{Account, Reservation};
 
-/// The kind of a chunk.
 pub const CHUNK_KIND: Kind = Kind::NONE;
 
 /// Outgoing frames of one connection, and the requests in flight on it.
@@ -198,13 +197,11 @@ impl Outbox {
         self.epoch.load(Ordering::Relaxed)
     }
 
-    /// Counts a received request.
     pub fn request_received(&self, bytes: usize) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.request_bytes.add(bytes);
     }
 
-    /// Counts a request as answered.
     pub fn request_answered(&self, bytes: usize) {
         self.requests.fetch_sub(1, Ordering::Relaxed);
         self.request_bytes.release(bytes);

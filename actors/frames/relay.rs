@@ -45,12 +45,11 @@ pub const RELAY_WAIT: Duration = Duration::from_millis(100);
 pub struct Reference {
     pub number: u64,
     pub relay: NodeId,
-    /// The length of the record.
     pub len: usize,
 }
 
 impl Reference {
-    /// `None` for a record.
+    /// Parses a reference; `None` if `bytes` are a record.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.strip_prefix(&[REFERENCE_MARKER])?;
         let (number, relay) = (rest.try_get_u64().ok()?, NodeId(rest.try_get_u64().ok()?));

@@ -18,9 +18,8 @@ use super::outbox::Outbox;
 use super::reply_frame;
 use crate::runtime::{Account, Reservation};
 
-/// Delivers exactly one reply: to a client, a slot of a batch, another node, an extension or an actor of
-/// this node. A handle
-/// that is dropped unused replies `Restarted`, so that every request gets a reply.
+/// Delivers exactly one reply: to a client, a slot of a batch, another node, an extension or an actor of this node. A
+/// handle that is dropped unused replies `Restarted`, so that every request gets a reply.
 #[derive(Debug)]
 pub struct ReplyTo {
     node: NodeId,
@@ -150,7 +149,6 @@ impl ReplyTo {
         }
     }
 
-    /// Whether the request is a batch of reads.
     pub(super) fn is_read_batch(&self) -> bool {
         matches!(&self.target, Some(Destination::Client { kind, .. }) if *kind == GetBatch::KIND)
     }

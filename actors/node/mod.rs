@@ -35,7 +35,6 @@ use parts::{Mailboxes, NodeParts};
 
 pub use parts::StartError;
 
-/// The parameters of a node.
 pub struct NodeOptions {
     pub config: Config,
     /// Network, clock, entropy, shards and store.
@@ -69,7 +68,6 @@ pub struct Node {
     /// The address of the node's bridge listener, for other nodes.
     pub bridge_address: String,
     pub supervision: Arc<Supervision>,
-    /// The members that it knows.
     pub members: Members,
     /// The requests of the node, for servers of other protocols.
     pub gateway: Gateway,

@@ -93,7 +93,6 @@ pub struct NodeParts {
 }
 
 impl NodeParts {
-    /// Connects the parts of a node.
     pub fn new(options: NodeOptions, mailboxes: &Mailboxes, extensions: &Registered) -> Result<Self, StartError> {
         let config = &options.config;
         let incarnation = IncarnationId(options.runtime.entropy.fork().next_u64());
@@ -367,7 +366,6 @@ impl NodeParts {
         }
     }
 
-    /// The seeds to ask for the members.
     pub fn seeds(&self) -> Vec<Seed> {
         let config = &self.options.config;
         let seeds = config.seeds().map(|address| Seed {

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::metadata::read_metadata;
 use super::snapshot::Locked;
 
-/// A shard locks the log three times for a batch with blocks, and never for another batch.
+/// The node's change log. A shard locks it three times for a batch with log blocks, and never for other batches.
 #[derive(Debug)]
 pub struct NodeLog {
     log: Locked<ChangeLog>,

@@ -83,7 +83,7 @@ impl Account {
         held + wanted < self.unit || self.memory.0.lock().has_room(&self.holders, held, wanted)
     }
 
-    /// Counts bytes that exist already, whatever the share.
+    /// Counts bytes that are already allocated, even beyond the client's share.
     pub fn hold(self: &Arc<Self>, bytes: usize) -> Reservation {
         let reservation = Reservation {
             account: Arc::clone(self),
@@ -139,6 +139,7 @@ impl Account {
         of_watch.reserve(bytes)
     }
 
+    /// Updates the shared ledger, which counts only whole units, after `held` has changed from `before` to `after`.
     fn enter(&self, before: usize, after: usize) {
         if before.max(after) < self.unit {
             return;
@@ -179,7 +180,7 @@ impl Reservation {
         self.unspent.fetch_update(Relaxed, Relaxed, |unspent| unspent.checked_sub(bytes)).is_ok()
     }
 
-    /// Counts more bytes, whatever the share.
+    /// Counts more bytes, even beyond the client's share.
     pub fn add(&self, bytes: usize) {
         if bytes > 0 {
             self.bytes.fetch_add(bytes, Relaxed);
@@ -188,7 +189,6 @@ impl Reservation {
         }
     }
 
-    /// Releases bytes that were added before.
     pub fn release(&self, bytes: usize) {
         if bytes > 0 {
             self.bytes.fetch_sub(bytes, Relaxed);
@@ -197,7 +197,7 @@ impl Reservation {
         }
     }
 
-    /// Follows the length of a buffer, whatever the share. No other thread may change the reservation meanwhile.
+    /// Sets the counted bytes, even beyond the client's share. No other thread may change the reservation meanwhile.
     pub fn set(&self, bytes: usize) {
         let before = self.bytes();
         if bytes > before { self.add(bytes - before) } else { self.release(before - bytes) }

@@ -39,7 +39,6 @@ pub struct SeededEntropy {
 }
 
 impl SeededEntropy {
-    /// A source that derives from `seed`.
     pub fn new(seed: u64) -> Self {
         Self { seeds: Mutex::new(SmallRng::seed_from_u64(seed)) }
     }

@@ -40,7 +40,6 @@ pub trait Network: Send + Sync {
 }
 
 pub trait Listener {
-    /// Waits for the next connection.
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>>;
 
     /// The bound address. If port 0 was requested, the address has the port that the kernel assigned.
@@ -188,7 +187,8 @@ const CLOSED: PollFlags = PollFlags::POLLHUP;
 struct Watched(Rc<RefCell<OwnedReadHalf>>);
 
 impl Watched {
-    /// The kernel is asked, because the readiness that tokio has cached may be older than a pause of this process.
+    /// Polls the kernel for the client's close: the readiness that tokio has cached may predate a pause of this
+    /// process.
     fn has_closed(&self) -> bool {
         let read = self.0.borrow();
         loop {

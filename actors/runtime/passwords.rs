@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 pub struct Passwords(Arc<Mutex<Vec<Block>>>);
 
 impl Passwords {
-    /// `None` if the node is stopping.
+    /// Hashes a password into a PHC string; `None` if the node is stopping.
     pub async fn hash(&self, password: Password, salt: [u8; 16]) -> Option<PasswordHash> {
         let (params, salt) = (Params::DEFAULT, Salt::new(&salt).ok()?);
         let (m, t, p) = (params.m_cost(), params.t_cost(), params.p_cost());

@@ -4,7 +4,8 @@ use cartwheel::message::client::RequestError;
 use cartwheel::retries::{Attempt, Retries, RetryPolicy, RetryRule};
 use tokio::time::{Instant, sleep};
 
-/// Returns the last outcome of each of so many `requests`. `send` must return one outcome for each attempt.
+/// Sends and retries `requests` requests, and returns the last outcome of each. `send` must return one outcome for each
+/// attempt.
 pub async fn retry_all<T>(
     policy: RetryPolicy,
     requests: usize,

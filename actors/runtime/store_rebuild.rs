@@ -36,9 +36,9 @@ pub struct StoreRebuild {
     completeness: Arc<Locked<Completeness>>,
     /// A lock-free copy of the rebuild flag, for the shards to read. The copy is written only under the lock.
     is_rebuilding: AtomicBool,
-    /// A like copy of the generation of new origins.
+    /// A lock-free copy of the generation of new origins.
     generation: AtomicU16,
-    /// A like copy of whether the node waits for a seed.
+    /// A lock-free copy of whether the node waits for a seed.
     awaits_seed: AtomicBool,
     /// Whether the store had a record at the start, or a record was queued since.
     has_records: AtomicBool,
@@ -81,7 +81,6 @@ impl StoreRebuild {
         self.is_rebuilding.load(Ordering::Relaxed)
     }
 
-    /// Shared access to the store state.
     pub fn completeness(&self) -> Arc<Locked<Completeness>> {
         Arc::clone(&self.completeness)
     }
@@ -213,7 +212,6 @@ impl StoreRebuild {
         self.completeness.lock().progress.removed = nodes.filter(|node| list.is_lost(*node)).collect();
     }
 
-    /// Notes the end of an exchange.
     pub fn exchanged(&self, peer: NodeId, exchanged: &Exchanged) {
         self.completeness.lock().exchanged(peer, exchanged);
     }

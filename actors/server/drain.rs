@@ -75,6 +75,7 @@ impl Drain {
     /// Adds a session, which a drain tells through [`ConnectionState::replaced`]. Check [`Self::is_closing`] afterwards.
     pub(super) fn add(&self, listener_kind: ListenerKind, state: &Arc<ConnectionState>) -> Arc<Session> {
         let (session, mut sessions) = (Arc::new(Session(Arc::clone(state))), self.of(listener_kind).1.lock());
+        // Remove ended sessions only when the list is full, which keeps the amortized cost constant.
         if sessions.len() == sessions.capacity() {
             sessions.retain(|session| session.strong_count() > 0);
             let len = sessions.len();

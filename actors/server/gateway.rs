@@ -169,7 +169,7 @@ impl Gateway {
     pub async fn provide(&self, bucket: Bucket, timeout_ms: u32) -> Result<Arc<Bucket>, RequestError> {
         let create = BucketCreate { bucket, request: 0 };
         let created = self.ask(&Caller::of_extension(), &create, timeout_ms).await;
-        // Another node may have been faster.
+        // Ignore the error if the bucket exists now: another node may have created it first.
         self.services.shards.ring.read().bucket(&create.bucket.name).cloned().or_else(|_| Ok(Arc::new(created?.bucket)))
     }
 
@@ -204,7 +204,6 @@ impl Gateway {
         Caller::of_extension().as_node()
     }
 
-    /// The node's current layout and buckets.
     pub fn ring(&self) -> Arc<Ring> {
         self.services.shards.ring.current()
     }
@@ -357,7 +356,8 @@ impl Gateway {
     ) -> Result<ClientReply, RequestError> {
         let (kind, bucket) = key_request.needed_role();
         self.authorize(caller, kind, bucket)?;
-        // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
+        // A last-writer-wins write never counts as repeated: it may be a first attempt, whose caller must see
+        // `Outranked` if the write has lost.
         let is_lww = |ring: &Ring| ring.bucket(key_request.bucket()).is_ok_and(|own| own.conflict == ConflictRule::Lww);
         let repeated = repeated && !is_lww(&self.services.shards.ring.read());
         let credit = self.credit()?;
@@ -390,7 +390,7 @@ impl Gateway {
         self.services.auth.audit_handshake(address, error);
     }
 
-    /// A context of a reply without some of its parts, sealed again; `None` if the bucket has changed since.
+    /// Opens a sealed context, applies `shorten`, and seals it again; `None` if the bucket has changed since the reply.
     pub fn shortened(
         &self,
         bucket: &str,

@@ -53,6 +53,7 @@ pub fn accept_frames(
     let mut turns = (0..services.shards.shards().max(1)).cycle();
     actix_rt::spawn(acceptor.run(listener, std::future::pending::<()>(), move |arriving, slot| {
         let shard = ShardId(turns.next().unwrap_or(0));
+        // A connection over the limit needs a permit to be sent an error. Without a permit it is just closed.
         let Ok(refusal) = (!slot.is_admitted()).then(|| Arc::clone(&refusals).try_acquire_owned()).transpose() else {
             return;
         };
@@ -73,7 +74,6 @@ pub fn accept_frames(
     }));
 }
 
-/// Serves a connection until the connection ends.
 async fn serve(
     services: Arc<Services>,
     stream: Box<dyn Stream>,
@@ -248,7 +248,6 @@ async fn check_duplicate(
     Ok(())
 }
 
-/// Builds the `Welcome` for a client or a peer.
 fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
     let identity = &services.identity;
     Welcome {

@@ -123,8 +123,8 @@ impl<'a> KeyCall<'a> {
         self.get_with(context, part, self.options.for_read()).await
     }
 
-    /// The read before an unconditional write. It has the write's w, with which the coordinator reads if too few owners
-    /// are up for the bucket's r.
+    /// Reads the key before an unconditional write. The read carries the write's w, which the coordinator uses if too
+    /// few owners are up for the bucket's r.
     async fn get_before_write(&mut self, part: Part) -> Result<Got, RequestError> {
         self.get_with(Bytes::new(), Some(part), self.options).await
     }
@@ -222,7 +222,7 @@ impl<'a> KeyCall<'a> {
     ) -> Result<Deleted, KeyError> {
         let Got { values, context, .. } = self.get_before_write(part).await?;
         let found = u32::try_from(values.len()).unwrap_or(u32::MAX);
-        // A delete with an idempotency key is recorded even if it finds nothing, or its retry could take a later add.
+        // With an idempotency key, send the delete even if nothing was found, or its retry could remove a later add.
         if found == 0 && self.idempotency_key.is_none() {
             return Ok(Deleted { context, explain: None, found, version: None });
         }
@@ -289,7 +289,7 @@ impl<'a> KeyCall<'a> {
         outcome
     }
 
-    /// A spent timeout must not become zero, which is the node's default.
+    /// The remaining timeout, at least 1 ms: zero would select the node's default.
     fn remaining_ms(&self) -> u32 {
         u32::try_from(self.remaining.as_micros().div_ceil(1000)).unwrap_or(u32::MAX).max(1)
     }

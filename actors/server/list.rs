@@ -41,7 +41,6 @@ pub struct Listings {
     pub peers: Peers,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
-    /// Reads this node's store.
     pub reader: StoreReader,
     /// Fetches buckets that this node does not know.
     pub layout_sync: Recipient<SyncBuckets>,

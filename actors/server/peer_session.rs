@@ -122,7 +122,8 @@ impl PeerSession {
         requests.send();
     }
 
-    /// A node that has left keeps the links of its last process, which may still be draining, and no others.
+    /// Whether this connection must close. With TLS, a node that has left keeps only the links of its last process,
+    /// which may still be draining.
     fn is_shut_out(&self, ring: &Ring) -> bool {
         let gossip = self.services.members.current();
         let last = || Some(gossip.list().get(self.peer)?.published.as_ref()?.version.life.incarnation);

@@ -151,7 +151,7 @@ impl Queries {
         let Listings { node, ring, shards, rebuild, reader, .. } = &self.lists;
         let (node, current) = (*node, ring.current());
         let not_serving = |cause: &str| RequestError::NotServing { node, cause: cause.to_owned() };
-        // This asks the peers for a bucket that is unknown.
+        // Called for its side effect: an unknown bucket is fetched from the peers.
         self.lists.keyspace_of(&current, request.bucket)?;
         let bucket = current.bucket_of(request.bucket).ok_or_else(|| not_serving("it does not know the bucket"))?;
         let query = Arc::new(OwnerQuery::new(&current, bucket, request));

@@ -33,7 +33,6 @@ pub async fn refuse_protocol(refusal: &[u8], mut write: impl AsyncWrite + Unpin)
     let _ = tokio::time::timeout(REFUSAL_TIMEOUT, leaving).await;
 }
 
-/// The error for malformed frames.
 pub fn bad_frame(error: &ReadError) -> RequestError {
     let cause = error.to_string();
     RequestError::BadFrame { cause }

@@ -28,7 +28,6 @@ use crate::runtime::{StoreRebuild, Stream, post};
 use crate::server::{Authenticator, Caller};
 use crate::shard::ShardDispatcher;
 
-/// The services shared by a node's listeners.
 pub struct Services {
     /// The ids of cluster, node and store, for handshakes.
     pub identity: PeerIdentity,
@@ -42,7 +41,6 @@ pub struct Services {
     pub store_refusal: StoreRefusal,
     /// The longest time that a record may be in flight between two nodes.
     pub record_life: Duration,
-    /// The shards: coordinators and replicas.
     pub shards: Arc<ShardDispatcher>,
     /// The handlers of requests that don't go to a shard.
     pub router: Arc<Router>,
@@ -50,13 +48,10 @@ pub struct Services {
     pub extensions: Arc<Kinds>,
     /// Fetches buckets from peers.
     pub layout_sync: Addr<LayoutSyncActor>,
-    /// The members that this node knows.
     pub members: Members,
     pub peers: Peers,
     pub links: Links,
-    /// The connections of the peers to this node.
     pub peer_connections: Arc<PeerConnections>,
-    /// The limit of client connections.
     pub connections_max: u32,
     pub redis: Arc<crate::runtime::SharedStats<cartwheel::health::RedisNotices>>,
     pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,

@@ -69,7 +69,7 @@ impl Gateway {
         self.services.shards.unknown.buckets.ring_with(|_| false).await
     }
 
-    /// Waits until the node's ring is another than `known`.
+    /// Waits until the node's ring differs from `known`.
     pub async fn ring_after(&self, known: &Arc<Ring>) {
         let changed = self.services.shards.ring.changed();
         if Arc::ptr_eq(known, &self.ring()) {
@@ -77,7 +77,7 @@ impl Gateway {
         }
     }
 
-    /// Whether this node does the job of the cluster with this number. A sick node leaves its jobs to the next member.
+    /// Whether this node runs the cluster-wide job with this number. A sick node leaves its jobs to the next member.
     pub fn is_worker(&self, job: usize) -> bool {
         let (shards, own) = (&self.services.shards, self.node());
         let is_up = |node| self.services.peers.link(node).is_some_and(|link| link.is_up());

@@ -59,16 +59,13 @@ pub struct CoordinatorParts {
     pub gossip: Snapshot<Gossip>,
     /// Whether the node waits for a seed.
     pub rebuild: Arc<StoreRebuild>,
-    /// Publishes the state of the peers.
     pub peer_states: Arc<PeerStates>,
     pub monitor: MonitorHandle,
-    /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub meter: Arc<BucketMeter>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
     pub ports: Ports,
-    /// The time between two sweeps.
     pub sweep: Duration,
     pub clock: Arc<dyn Clock>,
     pub replica: Addr<ReplicaActor>,
@@ -234,7 +231,7 @@ impl CoordinatorActor {
         }
     }
 
-    /// `ring` is the ring by which the sender has chosen this shard.
+    /// Meters and starts a request, or passes it on if its key has moved to another shard since the sender's `ring`.
     fn start_request(&mut self, mut request: ClientRequest<ReplyTo>, ring: &Arc<Ring>, now: Moment, wall: WallTime) {
         step(Step::CoordinatorRequests);
         self.quantum.spend(request.key_request.len());
@@ -469,7 +466,7 @@ impl Handler<NextQuantum> for CoordinatorActor {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct HandOff {
-    /// The handle that gets an empty reply once the owner has synced the record.
+    /// Gets the size of the record once the owner has synced it.
     pub reply_to: ReplyTo,
     pub missed: Box<Missed>,
     /// The time by which the owner has to store the record.

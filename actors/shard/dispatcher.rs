@@ -215,7 +215,6 @@ pub struct CommandBatch<'a> {
 }
 
 impl CommandBatch<'_> {
-    /// Adds a command for a shard.
     pub fn push(&mut self, shard: ShardId, command: Command<Requester>) {
         self.by_shard[shard.index()].push(command);
     }

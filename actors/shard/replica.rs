@@ -68,7 +68,6 @@ pub struct ReplicaParts {
     pub gc_watermark: Snapshot<SliceClocks>,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
-    /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
     pub delays: Arc<ShardDelays>,

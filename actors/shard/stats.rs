@@ -32,7 +32,6 @@ pub struct ShardStats {
 }
 
 impl ShardStats {
-    /// Copies the stats of the coordinator.
     pub fn report_coordinator<C>(&mut self, machine: &Coordinator<C>, now: Moment) {
         self.reported = now;
         self.coordinator = machine.counters();
@@ -42,7 +41,6 @@ impl ShardStats {
         self.in_flight.extend(peers.map(|(peer, credits)| (peer, credits.in_flight())));
     }
 
-    /// Copies the stats of the replica.
     pub fn report_replica<A: Clone>(&mut self, machine: &Replica<A>) {
         self.replica = machine.counters();
         self.unwritten = machine.unwritten();

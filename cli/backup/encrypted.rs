@@ -63,6 +63,7 @@ impl Encrypted {
         spawn_blocking(move || key.open(&file, &sealed)).await?.inspect(|_| self.has_opened.set(true))
     }
 
+    /// Whether the key decrypts a manifest, or has already decrypted another file.
     async fn has_right_key(&self) -> io::Result<bool> {
         for file in self.storage.list("manifests").await?.keys() {
             if self.has_opened.get() || self.open_file(file).await.is_ok() {
@@ -77,7 +78,7 @@ impl Storage for Encrypted {
     fn read<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async move {
             match self.open_file(file).await {
-                // With a wrong key all manifests would be damaged: skipped by a backup, and free to be deleted.
+                // Don't report a wrong key as damage: a backup would skip all manifests, and they could be deleted.
                 Err(error) if error.kind() == ErrorKind::InvalidData && !self.has_right_key().await? => {
                     Err(io::Error::other(
                         "no manifest here decrypts with this key: give the key of this target, or none if the target is not encrypted",
@@ -117,7 +118,7 @@ impl Key {
         let mut content =
             Bytes::from(plaintext.map_err(|_| io::Error::new(ErrorKind::InvalidData, "it does not decrypt"))?);
         let tag = content.split_off(content.len().saturating_sub(TAG_LEN));
-        // Comparing the tags of the two tags takes constant time.
+        // Compare the HMACs of the two tags, since `verify` does so in constant time.
         let expected = hmac::sign(&self.authentication, self.tag(file, &content).as_ref());
         match hmac::verify(&self.authentication, &tag, expected.as_ref()) {
             Ok(()) => Ok(content),

@@ -72,7 +72,6 @@ pub async fn on_cluster<T>(
     Ok(work(&cartwheel_backup::Target { client: &client, builder: &builder, timeout: target.timeout() }).await?)
 }
 
-/// Parses the value of `--rate`.
 pub fn rate(word: &str) -> Result<NonZeroU64, &'static str> {
     let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<ByteSize>();
     bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64())).ok_or("expected bytes per second, such as 50MB")

@@ -65,7 +65,7 @@ fn plain(error: object_store::Error) -> io::Error {
     io::Error::new(io::Error::from(error).kind(), cause)
 }
 
-/// object_store 0.14.2 panics when it signs a request whose URL is invalid.
+/// Refuses an endpoint, bucket or region that makes an invalid URL: object_store 0.14.2 panics when it signs one.
 fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
     let is_made_of = |text: &str, signs: &str| {
         !text.is_empty() && text.chars().all(|own| own.is_ascii_alphanumeric() || signs.contains(own))

@@ -74,7 +74,6 @@ impl KeySpace {
 }
 
 impl OwnKeys {
-    /// The number of the first key.
     pub fn first(&self) -> u64 {
         self.first
     }
@@ -95,7 +94,6 @@ impl OwnKeys {
         if self.is_skewed { self.at(self.draw.next(random)) } else { self.next() }
     }
 
-    /// The number of the last key.
     pub fn last(&self) -> u64 {
         self.at(self.count + self.added - 1).1
     }
@@ -115,6 +113,7 @@ impl OwnKeys {
         self.at(self.count + self.added - 1 - self.draw.next(random)).1
     }
 
+    /// The key at `place`, as its index in this worker's share and its number among all keys.
     fn at(&self, place: u64) -> (usize, u64) {
         let index = usize::try_from(place).unwrap_or(usize::MAX);
         (index, self.first + place * self.step)

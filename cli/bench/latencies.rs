@@ -7,7 +7,6 @@ use hdrhistogram::Histogram;
 /// Longest recorded latency, in nanoseconds: longer than any deadline.
 const NANOS_MAX: u64 = 120_000_000_000;
 
-/// Significant digits of each latency.
 const DIGITS: u8 = 3;
 
 #[derive(Clone)]

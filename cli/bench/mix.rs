@@ -50,7 +50,6 @@ pub enum Operation {
     Scan,
 }
 
-/// The operations of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     pub name: &'static str,
@@ -86,7 +85,6 @@ impl Mix {
         self.shares[0].0
     }
 
-    /// Whether the mix includes any of the wanted operations.
     pub fn has(&self, wanted: &[Operation]) -> bool {
         self.shares.iter().any(|(operation, _)| wanted.contains(operation))
     }

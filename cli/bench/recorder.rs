@@ -21,7 +21,6 @@ impl Recorder {
         self.by_operation.entry(operation).or_default().record(latency);
     }
 
-    /// Counts a failed operation by the name of its error.
     pub fn failed(&mut self, kind: String) {
         *self.errors.entry(kind).or_default() += 1;
     }

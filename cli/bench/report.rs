@@ -30,7 +30,6 @@ pub struct Report {
     pub rate: Option<f64>,
     /// Whether requests went straight to an owner of their key.
     pub direct: bool,
-    /// The skew of the keys, if any.
     pub zipf: Option<f64>,
     pub seconds: f64,
     pub operations: u64,
@@ -56,7 +55,6 @@ pub struct Report {
     pub file_system: String,
 }
 
-/// The latencies of one kind of operations.
 #[derive(Debug, Serialize)]
 pub struct OperationReport {
     pub operations: u64,

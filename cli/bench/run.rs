@@ -120,7 +120,7 @@ fn workers(clients: &[Client], workload: &Workload, space: &KeySpace) -> Vec<Wor
     workers.collect()
 }
 
-/// The messages that all clients have sent since each had its counts in `before`.
+/// The messages that all clients have sent since the counts in `before` were taken.
 fn sent_since(clients: &[Client], before: &[RequestCounts]) -> RequestCounts {
     let mut sent = RequestCounts::default();
     for (client, before) in clients.iter().zip(before) {

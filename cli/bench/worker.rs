@@ -30,12 +30,10 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker that writes only its own share of the keys, but reads any key.
     pub fn new(bucket: Bucket, space: KeySpace, own: OwnKeys) -> Self {
         Self { bucket, random: space.random(own.first()), space, own, contexts: Vec::new(), cursor: Bytes::new() }
     }
 
-    /// Starts operations until the end of the run.
     pub async fn work(mut self, workload: &Workload, schedule: &Schedule, recorder: &RefCell<Recorder>) {
         while let Some(meant) = schedule.next().await {
             let operation = workload.mix.operation(&mut self.random);

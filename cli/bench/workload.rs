@@ -37,7 +37,6 @@ pub struct Workload {
     pub rate: Option<f64>,
     /// Whether requests go straight to an owner of their key.
     pub direct: bool,
-    /// Skew of the keys.
     pub zipf: Option<f64>,
     pub values: Values,
 }

@@ -230,6 +230,7 @@ impl Action {
             }
             Self::Update(update) => {
                 let mut changes = update.changes();
+                // `--feed` alone must not reset the retention of an existing feed to the default.
                 if update.feed == Some(true)
                     && update.feed_retention.is_none()
                     && crate::policy::policy(client, &update.name).await?.has_feed()
@@ -306,7 +307,8 @@ fn keyspace(word: &str) -> Result<Keyspace, &'static str> {
     }
 }
 
-/// Warns if the quorums of a bucket bear no stopped node. With fewer than three members, those of no usual bucket do.
+/// Warns if a bucket's quorums need nodes that can then never be stopped. Silent below three members, where that is
+/// usual.
 async fn warn_of_needed_nodes(client: &Client, bucket: &Policy) {
     // The bucket exists, so the command must not fail for its warning.
     let Ok(ring) = client.ring().await else {
@@ -456,7 +458,7 @@ struct Limits {
 }
 
 fn quota(word: &str) -> Result<u64, &'static str> {
-    // The parser saturates.
+    // The parser returns `u64::MAX` on overflow. Zero stands for no quota.
     let bytes = word.parse().ok().map(|bytesize::ByteSize(bytes)| bytes).filter(|bytes| (1..u64::MAX).contains(bytes));
     bytes.or((word == "none").then_some(0)).ok_or("expected a size above zero, such as 10GiB, or `none`")
 }

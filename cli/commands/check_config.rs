@@ -30,7 +30,6 @@ pub struct CheckConfig {
     file: PathBuf,
 }
 
-/// The node that the configuration describes.
 #[derive(Serialize)]
 struct Report {
     file: String,

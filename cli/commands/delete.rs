@@ -82,7 +82,7 @@ impl Delete {
         let context = match self.options.context() {
             Some(given) => given,
             None if self.expected.if_version.is_some() || self.expected.if_value.is_some() => Context::default(),
-            // The client's own read can do with the delete's w.
+            // With only -w given, leave the read to the client library's delete.
             None if self.options.sets_only_w() && !self.if_unchanged => {
                 let written = self.options.delete(bucket.delete(&key)).send().await.map_err(Failure::Write)?;
                 return if written.found == 0 {
@@ -105,7 +105,7 @@ impl Delete {
         if object.is_absent() {
             return Err(Failure::not_found(self.bucket.clone(), key, None));
         }
-        // In a linearizable bucket a context is a condition.
+        // A version means a linearizable bucket, where a context would make the delete conditional.
         Ok(if object.version.is_some() { Context::default() } else { object.context })
     }
 }

@@ -31,7 +31,6 @@ const READ_WAIT: Duration = Duration::from_secs(30);
 /// Interval between checks of a node's readiness, and of the roster.
 const START_POLL: Duration = Duration::from_millis(50);
 
-/// Default number of nodes of a new cluster.
 const NODES: u8 = 3;
 
 /// The client port of the first node of a new cluster.
@@ -134,7 +133,6 @@ impl Dev {
         ended
     }
 
-    /// Validates the settings for every node.
     fn check_settings(&self, draft: &Plan) -> Result<(), Failure> {
         let is_own = |setting: &&Setting| OWN_SETTINGS.contains(&setting.key.as_str());
         if let Some(Setting { key, .. }) = self.settings.iter().find(is_own) {

@@ -171,13 +171,11 @@ fn as_text(report: &Report) -> String {
         notes.join("\n"),
     )
 }
-/// The tombstone on one owner.
 #[derive(Serialize)]
 pub struct Kept {
     node: NodeId,
     /// Empty if the owner has no tombstone.
     reasons: Vec<String>,
-    /// Reason why the owner did not reply.
     error: Option<String>,
 }
 

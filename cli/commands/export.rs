@@ -60,7 +60,6 @@ impl Export {
         complete
     }
 
-    /// Whether the export goes to standard output.
     fn is_to_stream(&self) -> bool {
         self.path.as_os_str() == STANDARD_STREAM
     }
@@ -88,6 +87,7 @@ impl Export {
         Ok((summary, complete))
     }
 
+    /// Exports page by page. Returns the partitions whose listing was incomplete.
     async fn export_to(
         &self,
         sink: &mut Sink,
@@ -163,7 +163,7 @@ impl Batches {
 
 type Read = (Bytes, Result<Object, Error>);
 
-/// Writes the file of a key, or prepares its JSON lines.
+/// Writes the file of a key, or prepares its JSON lines. `Err` is the outcome of a key that has failed or is gone.
 async fn placed(place: Place, policy: &Policy, (key, object): Read) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match object {

@@ -41,7 +41,6 @@ pub struct Get {
 #[derive(Serialize)]
 pub(super) struct Report {
     values: Vec<String>,
-    /// The content type of each value.
     content_types: Vec<Option<String>>,
     /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,

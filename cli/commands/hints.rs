@@ -12,7 +12,6 @@ use crate::error::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 
-/// Interval between reports with --watch.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Show hinted handoff: the writes that owners have missed, and the delivery rate

@@ -132,7 +132,7 @@ impl Import {
         self.format.unwrap_or_else(by_path)
     }
 
-    /// Opens the journal, if --resume is given.
+    /// Opens the journal; `None` without --resume.
     async fn journal(&self, client: &Client) -> Result<Option<Journal>, Failure> {
         let Some(path) = &self.resume else {
             return Ok(None);

@@ -61,7 +61,7 @@ fn rate(word: &str) -> Result<JobChange, String> {
         return Ok(JobChange::Unthrottle);
     }
     let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<bytesize::ByteSize>();
-    // The parser saturates.
+    // The parser returns `u64::MAX` on overflow.
     let bytes = bytes.ok().filter(|bytes| bytes.as_u64() < u64::MAX);
     let bytes = bytes.ok_or("expected bytes per second, such as 20MB, or `off`")?;
     let limit = NonZeroU64::new(bytes.as_u64()).ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
@@ -111,7 +111,8 @@ fn as_text(members: &[NodeReply<JobsDescription>], shows_all: bool) -> String {
     [jobs].into_iter().chain(members.iter().filter_map(NodeReply::silence)).collect::<Vec<_>>().join("\n")
 }
 
-/// The scrub has a rate limit by default.
+/// Whether a job needs no attention: it always runs or is idle, and is neither paused nor throttled. The scrub's rate
+/// limit does not count, since the scrub has one by default.
 fn is_routine(job: &JobDescription) -> bool {
     let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub | JobKind::Index);
     let is_idle = job.state == JobState::Idle && job.waits_for.is_none();

@@ -140,7 +140,6 @@ impl List {
         Ok(entries.map(|(key, object)| (key, values(object))).collect())
     }
 
-    /// Prints the output that follows the last page.
     fn show(&self, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
         let next = listing.next.as_deref().map(tokens::base64);
         if format == Some(Format::Json) {

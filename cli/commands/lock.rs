@@ -59,7 +59,7 @@ impl Lock {
                 }
                 acquired => acquired?,
             };
-            // The lock gives up a tenth of the lease before another holder can begin.
+            // The lease counts as lost a tenth of its length before another holder can begin; the grace fits in that.
             let job = Job { command: &self.command, token: lock.token(), grace: self.lease / 20, format };
             let ended = job.run(lock.lost()).await;
             match lock.release().await {

@@ -16,7 +16,6 @@ use crate::error::usage::UsageError;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 
-/// Interval between polls with `--wait`.
 const POLL: Duration = Duration::from_millis(500);
 
 /// Show or start anti-entropy repair
@@ -110,6 +109,7 @@ impl Report {
         self.members.iter().flat_map(|member| &member.reply).any(|repair| repair.is_paused)
     }
 
+    /// Whether all owners are proven equal as of a moment less than `time` ago.
     fn is_equal_within(&self, time: Duration) -> bool {
         let age = self.equality.equal_ms.map(Duration::from_millis);
         age.is_some_and(|age| age < time)
@@ -222,7 +222,6 @@ impl Equality {
         Self { equal_ms, slices }
     }
 
-    /// Summarizes the state of all slices in one sentence.
     pub fn summary(&self) -> String {
         let proven = self.slices.iter().filter(|slice| slice.equal_ms.is_some());
         let (proven, all) = (proven.count(), self.slices.len());
@@ -232,7 +231,6 @@ impl Equality {
         }
     }
 
-    /// Formats a table with one line for each slice.
     pub fn table(&self) -> String {
         let mut table = output::table(&["partition", "keyspace", "n", "proven equal as of"]);
         for Slice { partition, keyspace, n, equal_ms } in &self.slices {
@@ -244,6 +242,7 @@ impl Equality {
 
 impl Slice {
     fn new(((partition, keyspace), proofs): ((u16, Keyspace), Vec<SliceProof>)) -> Self {
+        // The slice counts as proven only if each of its owners has sent a proof.
         let are_all = proofs.iter().all(|proof| usize::from(proof.owners) == proofs.len());
         let equal_ms = oldest(proofs.iter().map(|proof| proof.complete_ms)).filter(|_| are_all);
         let n = proofs.iter().map(|proof| proof.n).max().unwrap_or(0);

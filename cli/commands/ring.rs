@@ -113,7 +113,7 @@ struct Shares {
 }
 
 impl Shares {
-    /// `owners` has the owners of each partition in any keyspace.
+    /// `owners` lists, for each partition, its owners in all keyspaces together.
     fn of(owners: &[Vec<NodeId>]) -> Self {
         let mut shares = Self { owned: BTreeMap::new(), first: BTreeMap::new() };
         for list in owners {

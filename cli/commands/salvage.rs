@@ -134,7 +134,8 @@ impl Salvage {
         }
     }
 
-    /// Skips keys outside the chosen bucket and prefix.
+    /// Salvages one stored record, and returns its report line; `None` for an internal key, or one outside the chosen
+    /// bucket and prefix.
     async fn offer(&self, (stored, record): &(Bytes, Bytes), buckets: &[Bucket], offers: &Offers) -> Option<Line> {
         let parsed = StoredKey::parse(stored.clone()).ok();
         if parsed.as_ref().is_some_and(|key| offers.deleted.contains(&key.bucket())) {
@@ -144,8 +145,8 @@ impl Salvage {
         let Some((bucket, key)) = parsed.and_then(locate) else {
             return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
-        // The record of a transaction means nothing without its intents, the indexer indexes salvaged items, and clients
-        // load their scripts again.
+        // Skip internal keys: a transaction record means nothing without its intents, the indexer rebuilds the index
+        // entries of salvaged items, and clients load their scripts again.
         let is_derived = bucket.holds_transactions() || bucket.holds_indexes() || bucket.name == SCRIPTS_BUCKET;
         if is_derived || is_indexer_position(&bucket.name, &key) {
             return None;
@@ -161,7 +162,7 @@ impl Salvage {
     }
 }
 
-/// A salvage opens the cluster's contexts, and the lost node may have missed a change of the secret.
+/// Fails unless the lost node's configuration has the cluster's current secret, which verifies the cluster's contexts.
 async fn check_secret(client: &Client, config: &Config) -> Result<(), Failure> {
     let current = client.ask(&Founding {}).await?.secret;
     if config.fixed_settings().accepts(current) {
@@ -206,7 +207,7 @@ impl<'a> LostStore<'a> {
         Ok(Self { store, path })
     }
 
-    /// Whether no node can start with this store again.
+    /// Whether the store records a refusal, so that no node can start with it again.
     fn is_refused(&self) -> Result<bool, Failure> {
         let reason = reason_of_refusal(&*self.store.shared());
         reason.map(|reason| reason.is_some()).map_err(|cause| refused(self.path, cause))
@@ -242,7 +243,6 @@ pub fn refused(path: &Path, cause: impl ToString) -> Failure {
     Failure::File { action: "salvage", path: path.to_owned(), cause: std::io::Error::other(cause.to_string()) }
 }
 
-/// The outcome for one key.
 #[derive(Default, Serialize)]
 pub struct Line {
     pub bucket: String,

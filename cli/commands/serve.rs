@@ -80,7 +80,6 @@ struct Serving {
     /// The URL of the console; `None` if HTTP is off.
     http: Option<String>,
     redis: Option<String>,
-    /// The endpoint of the DynamoDB API.
     dynamodb: Option<String>,
     process_id: u32,
 }
@@ -123,6 +122,7 @@ impl Serve {
         drop(system);
         store.close();
         if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served {
+            // The peers have turned out to run cluster version 1, which this program refuses.
             if *cause == UnsupportedCluster::Version1.to_string() {
                 return Err(ServeError::from(version_mark::take_back(&directory)).into());
             }
@@ -235,7 +235,8 @@ async fn until_stopped(
     Ok(reason)
 }
 
-/// Turns unready, serves while proxies notice, and finishes the open requests: of HTTP, of Redis, of clients, of peers.
+/// Reports the node as not ready, and serves on for `grace` if HTTP is in use, so that proxies notice. Then finishes
+/// the open requests of HTTP, Redis, native clients and peers, in that order.
 async fn drain(node: &Node, http: Vec<HttpServer>, redis: Option<RespServer>, grace: Duration) {
     node.turn_unready();
     if http.iter().any(HttpServer::is_in_use) && !grace.is_zero() {

@@ -69,6 +69,7 @@ impl Set {
 }
 
 impl Action {
+    /// Returns how many of the given elements the set had.
     async fn perform(self, client: &Client) -> Result<usize, Failure> {
         let written = match self {
             Self::Add { elements: Elements { bucket, key, words, options }, expiry } => {

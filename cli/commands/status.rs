@@ -29,7 +29,6 @@ const RATE_WINDOW: Duration = Duration::from_millis(250);
 #[derive(Debug, Args)]
 pub struct Status {}
 
-/// One member with its own status.
 #[derive(Serialize)]
 struct Member {
     node: NodeId,
@@ -38,7 +37,6 @@ struct Member {
     requests_per_second: Option<u64>,
     /// `None` if the member did not reply.
     status: Option<NodeStatus>,
-    /// Reason why there is no status.
     error: Option<String>,
 }
 
@@ -220,7 +218,6 @@ fn peer_lines(member: &Member) -> Vec<String> {
     peers.map(line).collect()
 }
 
-/// Status of the extensions of a member, one line each.
 fn extension_lines(member: &Member) -> Vec<String> {
     let extensions = member.status.iter().flat_map(|status| &status.extensions);
     let line = |extension: &ExtensionStatus| {

@@ -96,7 +96,7 @@ impl Transact {
         let all = match parse(&self.items) {
             Ok(all) => all,
             Err(error) => {
-                // A closed standard error leaves the exit code.
+                // If standard error is closed, the exit code still reports the error.
                 let _ = error.print();
                 return Err(Failure::Exited(u8::try_from(error.exit_code()).unwrap_or(u8::MAX)));
             }
@@ -128,7 +128,7 @@ fn parse(words: &[OsString]) -> Result<Vec<ItemWords>, clap::Error> {
     Ok(items)
 }
 
-/// The parser of one item knows nothing of the rest of the command.
+/// Adds a tip to an unknown-argument error: the parser of one item does not know the rest of the command.
 fn with_tip(mut error: clap::Error) -> clap::Error {
     if error.kind() == ErrorKind::UnknownArgument {
         let tip = "separate items with `+`, and put options such as --request-id before `--`";
@@ -138,7 +138,6 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 }
 
 impl ItemWords {
-    /// The key, and its item.
     fn into_item(self, client: &Client) -> (Bytes, Item) {
         match self {
             Self::Put { key, value, expiry } => {

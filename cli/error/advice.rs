@@ -13,7 +13,6 @@ pub fn on_request(error: &Error) -> Option<String> {
     (!advice.is_empty()).then(|| advice.join(" "))
 }
 
-/// Advice on the cause of a failure.
 fn on(error: &Error) -> Option<String> {
     let advice = match error {
         _ if error.is_tls() => {
@@ -166,7 +165,7 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
     })
 }
 
-/// Advice on a value that exceeds the size limit.
+/// Advice on a value or request that exceeds the size limit.
 fn cut() -> String {
     format!(
         "Split it into several keys, or raise the bucket's limit: \

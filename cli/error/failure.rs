@@ -22,7 +22,6 @@ use crate::output::{self, Format};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The key has no value.
     #[error("not found: bucket {bucket:?} has no key {key:?}")]
     NotFound { bucket: String, key: String },
     /// The command's output already shows the failure, so no error message is printed.
@@ -60,10 +59,8 @@ pub enum Failure {
     /// A node can't start, or has hit a fatal error.
     #[error("{0}")]
     Serve(#[from] ServeError),
-    /// The data directory of a local cluster is unusable.
     #[error("{0}")]
     ClusterFile(#[from] ClusterFileError),
-    /// A port of a local cluster is unavailable.
     #[error("{0}")]
     Port(#[from] PortError),
     /// A node process of a local cluster ended or did not start.
@@ -82,7 +79,6 @@ pub enum Failure {
     /// Arguments that contradict each other.
     #[error("{0}")]
     Usage(#[from] UsageError),
-    /// A file or directory is unusable.
     #[error("can't {action} {}: {cause}", .path.display())]
     File { action: &'static str, path: PathBuf, cause: io::Error },
     /// The value exceeds the maximum size that any bucket allows.
@@ -91,7 +87,6 @@ pub enum Failure {
     /// The operating system could not provide timers or sockets for the runtime.
     #[error("can't start: {cause}")]
     Runtime { cause: io::Error },
-    /// A listing that lacks some partitions.
     #[error(
         "incomplete listing: fewer than r = {r} owners replied for {} partitions (the first is {}); their keys \
          may be missing",

@@ -100,7 +100,7 @@ fn all_processes() -> Vec<Process> {
     let mut processes = Vec::new();
     if is_own && let Ok(entries) = fs::read_dir("/proc") {
         for entry in entries.flatten() {
-            // Other entries are no processes, or processes that have just ended.
+            // Skip the entries that are not processes, and the processes that have just ended.
             if let Ok(id) = entry.file_name().to_string_lossy().parse()
                 && let Ok(stat) = fs::read(entry.path().join("stat"))
             {

@@ -55,6 +55,8 @@ pub(super) fn listen(signal: Signal) -> io::Result<unix::Signal> {
 }
 
 impl Guardian {
+    /// Runs the command, and returns its exit code. Its exit or a lost lease sends SIGTERM to all descendants, and
+    /// SIGKILL after the grace period; the holder's death sends SIGKILL at once.
     async fn guard(&self) -> io::Result<u8> {
         let mut interrupt = listen(Signal::SIGINT)?;
         let mut terminate = listen(Signal::SIGTERM)?;
@@ -99,13 +101,14 @@ impl Guardian {
         Ok(children.code.unwrap_or(KILLED))
     }
 
+    /// Whether the holder is alive: its death gives this process another parent.
     fn has_holder(&self) -> bool {
         Pid::parent().as_raw() == self.holder
     }
 
     fn spawn(&self) -> io::Result<Pid> {
         let spawned = Command::new(&self.command[0]).args(&self.command[1..]).process_group(self.group).spawn();
-        // A message to the terminal must not stop this background process. The command would inherit an earlier mask.
+        // Keep a write to the terminal from stopping this process; only after the spawn, as the mask is inherited.
         let _ = SigSet::from(Signal::SIGTTOU).thread_block();
         Ok(Pid::from_raw(spawned?.id().cast_signed()))
     }

@@ -53,7 +53,7 @@ impl Job<'_> {
             let _ = kill(id, signal).and(kill(id, Signal::SIGCONT));
         };
         if status.as_ref().is_ok_and(|status| status.code().is_some()) {
-            // The guardian has outlived all descendants, so other orphans here are not the command's.
+            // The guardian exited normally, so after all descendants: any other orphan here is not the command's.
             let _ = killpg(group, Signal::SIGKILL);
         } else {
             descendants.kill().await;
@@ -88,7 +88,7 @@ fn id_of(child: &Child) -> io::Result<Pid> {
     Ok(Pid::from_raw(id.cast_signed()))
 }
 
-/// As in a shell.
+/// The exit code, or 128 plus the number of the fatal signal, as in a shell.
 fn exit_code(status: ExitStatus) -> u8 {
     status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8
 }

@@ -16,7 +16,6 @@ use super::tree::{UNFINISHED, path_of};
 pub struct FileTree {
     root: PathBuf,
     is_new: bool,
-    /// Whether the export was finished.
     is_kept: AtomicBool,
     /// Number of files started, for unique temporary names.
     begun: AtomicU64,

@@ -13,7 +13,6 @@ pub struct Item {
 }
 
 impl Item {
-    /// Total length of the values.
     pub fn len(&self) -> u64 {
         self.values.iter().map(|value| value.bytes.len() as u64).sum()
     }

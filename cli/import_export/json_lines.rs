@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 /// attributes.
 pub const LINE_LEN_MAX: usize = 6 * VALUE_LEN_CEILING as usize + 1024 * 1024;
 
-/// Help text on the format of a line.
 pub const HELP: &str = r#"A JSON line is one value with its key, each as text or, if it is not text, as base64:
   {"key":"cart:1001","value":"two apples"}
   {"key_base64":"/w==","value_base64":"AAEC","content_type":"image/png","metadata":[["by","ann"]]}
@@ -30,7 +29,6 @@ lines replace the earlier ones.
 For a DynamoDB table, a line is an item as AWS exports it, such as {"Item":{"id":{"S":"7"}}}.
 Its import also reads a gzip file, or a directory with files *.json.gz."#;
 
-/// One value with its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub key: Vec<u8>,
@@ -164,6 +162,7 @@ fn reason(error: &serde_json::Error) -> String {
     text.replace(&line, " at column ")
 }
 
+/// The fields `(text, base64)`, of which one is set: the text if the bytes are UTF-8.
 fn text(bytes: &[u8]) -> (Option<String>, Option<String>) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (Some(text.to_owned()), None),

@@ -35,7 +35,6 @@ pub struct Lines<R> {
     pending: Option<(Item, Position)>,
 }
 
-/// Parsed line, error, or end.
 enum Line {
     Entry(Entry),
     Bad(BadLine),
@@ -91,7 +90,6 @@ impl<R: BufRead> Lines<R> {
         Ok(self.position() == *position)
     }
 
-    /// Reads all items and sends them to the channel.
     pub fn read(mut self, to: &Sender<Reading>) {
         loop {
             let (whole, problem) = match self.next_line() {

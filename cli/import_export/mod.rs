@@ -56,7 +56,6 @@ pub const STANDARD_STREAM: &str = "-";
 /// value size.
 pub const CONCURRENCY: u16 = 32;
 
-/// Maximum number of items in flight.
 pub const CONCURRENCY_MAX: i64 = 1024;
 
 /// Default number of failures that stop an import or export.

@@ -11,7 +11,6 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Creates a file with a temporary name.
     pub fn create(unfinished: PathBuf) -> io::Result<Self> {
         Ok(Self { file: File::create_new(&unfinished)?, unfinished: Some(unfinished) })
     }

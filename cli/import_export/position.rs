@@ -29,7 +29,6 @@ enum Written {
     PathBase64(String),
 }
 
-/// A text that is not a position.
 #[derive(Debug, thiserror::Error)]
 enum NoPosition {
     #[error("the digest of lines is not hexadecimal: {0}")]

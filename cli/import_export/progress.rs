@@ -58,7 +58,6 @@ pub fn progress_bar(count: impl FnOnce() -> Option<u64>) -> ProgressBar {
 fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
     match ProgressStyle::with_template(template) {
         Ok(style) => bar.with_style(style),
-        // Fall back to the default style.
         Err(_) => bar,
     }
 }

@@ -70,7 +70,6 @@ impl Sink {
         })
     }
 
-    /// The writer of item files.
     pub fn place(&self) -> Place {
         Place(self.tree.clone())
     }

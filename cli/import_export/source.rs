@@ -18,10 +18,8 @@ use super::tree::{self, FoundFile, NotAFile};
 use super::{Item, ItemValue, Named, Outcome, Position, STANDARD_STREAM, Shape};
 use crate::output;
 
-/// Number of items read ahead.
 const READ_AHEAD: usize = 16;
 
-/// Item with its position.
 #[derive(Debug)]
 pub struct Reading {
     /// The item, or the outcome of an item that can't be read.
@@ -30,7 +28,6 @@ pub struct Reading {
     pub position: Option<Position>,
 }
 
-/// Error at the start of a source.
 #[derive(Debug)]
 pub enum StartError {
     Io(io::Error),

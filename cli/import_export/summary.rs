@@ -10,7 +10,6 @@ use crate::error::failure::Failure;
 /// millions.
 const NAMED_MAX: usize = 1000;
 
-/// Item counts by outcome.
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
     /// Items written.

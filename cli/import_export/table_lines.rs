@@ -50,7 +50,7 @@ pub struct GzipFiles {
 }
 
 impl GzipFiles {
-    /// Reads each export with a manifest once, and fails if it is incomplete.
+    /// Finds the files. Each export that has a manifest is first verified against it, which reads all its files.
     pub fn open(path: &Path) -> io::Result<Self> {
         let mut paths = Vec::new();
         let mut exports = BTreeSet::new();

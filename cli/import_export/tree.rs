@@ -16,7 +16,6 @@ use walkdir::WalkDir;
 /// The subdirectory in which an export keeps each file until the file is complete.
 pub const UNFINISHED: &str = ".cartwheel-export";
 
-/// A file of the tree.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FoundFile {
     pub path: PathBuf,

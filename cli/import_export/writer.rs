@@ -16,7 +16,6 @@ pub struct Writer {
     pub bucket: Bucket,
     pub value_type: ValueType,
     pub conflict: ConflictRule,
-    /// Whether the bucket has a time to live.
     pub has_ttl: bool,
     /// Whether keys are written without being read first.
     pub blind: bool,
@@ -33,7 +32,6 @@ enum Held {
 }
 
 impl Writer {
-    /// Writes one item and returns its outcome.
     pub async fn write(&self, mut item: Item) -> Outcome {
         let now_ms = now_ms(&self.client);
         item.values.retain(|value| !value.has_expired(now_ms));
@@ -85,7 +83,8 @@ impl Writer {
         if self.blind {
             return Ok(Held::Other(Context::default()));
         }
-        // A put can follow while all owners are down, unless it is only for a missing key.
+        // Accept "not found" from fallbacks, so that the put works without owners; --only-missing needs an owner's
+        // word.
         let get = self.bucket.get(&item.key);
         let get = if self.only_missing { get } else { get.notfound_ok() };
         let object = get.send().await?;
@@ -127,6 +126,7 @@ impl Writer {
         if self.only_missing && !held.is_empty() {
             return Ok(false);
         }
+        // Afterwards `wanted` has the elements to add (new, or with another expiry), and `held` those to remove.
         wanted.retain(|element, own| held.remove(element).is_none_or(|held| !own.expires_as(&held, self.has_ttl)));
         // Remove first, so that a full set has room for the new elements.
         for element in held.keys() {
@@ -148,7 +148,7 @@ impl Writer {
         if self.only_missing && !values.is_empty() {
             return Ok(false);
         }
-        // A counter keeps the expiry of its first increment.
+        // A counter keeps the expiry of its first increment, so one with another expiry must be deleted first.
         if values.pop_if(|held| !value.expires_as(held, self.has_ttl)).is_some() {
             self.bucket.delete(key).context(object.context).w(QuorumKind::All).strict().await?;
         }

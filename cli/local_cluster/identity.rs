@@ -33,7 +33,6 @@ fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error
     id.map(ClusterId).map_err(D::Error::custom)
 }
 
-/// Error of the data directory of a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterFileError {
     #[error("{} holds a cluster of {found} nodes, not {wanted}; the number is fixed at creation: use --nodes {found}, \

@@ -35,7 +35,6 @@ pub const OWN_SETTINGS: [&str; 15] = [
     "tls.key",
 ];
 
-/// The nodes of a local cluster.
 pub struct Plan {
     /// The nodes that run.
     pub nodes: Vec<PlannedNode>,
@@ -121,7 +120,6 @@ impl Plan {
         self.founding.iter().flat_map(move |from| others(from).map(move |to| (from, to)))
     }
 
-    /// The file that lists the ids of the running nodes.
     pub fn roster(&self) -> Roster {
         Roster::of(&self.data, self.identity.nodes)
     }
@@ -225,7 +223,6 @@ impl PlannedNode {
         self.folder.join("config.toml")
     }
 
-    /// The file for the output of this node's process.
     pub fn log_file(&self) -> PathBuf {
         self.folder.join("log")
     }

@@ -6,7 +6,6 @@ use std::net::TcpListener;
 
 use super::Plan;
 
-/// An address that a node can't listen on.
 #[derive(Debug, thiserror::Error)]
 #[error("can't listen on {address}: {cause}")]
 pub struct PortError {

@@ -30,7 +30,6 @@ pub struct NodeProcess {
     log_began: u64,
 }
 
-/// A process that did not start, or that ended.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     #[error("can't start {node}: {cause}")]

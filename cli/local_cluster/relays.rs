@@ -25,7 +25,7 @@ const BUFFER_LEN: usize = 64 * 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Cuts {
-    /// The nodes that are cut off from all others.
+    /// The nodes on one side of the partition: they reach only each other.
     off: BTreeSet<u8>,
     /// Links that are cut in one direction, as (from, to).
     one_way: BTreeSet<(u8, u8)>,

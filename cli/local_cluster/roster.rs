@@ -37,7 +37,6 @@ impl Roster {
     }
 }
 
-/// Formats node ids for the roster file.
 pub fn as_text(nodes: &BTreeSet<u8>) -> String {
     let ids: Vec<String> = nodes.iter().map(u8::to_string).collect();
     ids.join(",")

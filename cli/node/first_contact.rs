@@ -22,7 +22,6 @@ use crate::{connection, files};
 /// The file in the data directory that stores the seed's reply.
 const FILE: &str = "founding.toml";
 
-/// Interval between attempts to reach the seeds.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Retry policy for unreachable seeds.
@@ -153,7 +152,7 @@ async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<SeedReply, Error> {
     let builder = Client::builder().endpoints(listed(seeds));
     let client = tls.cloned().into_iter().fold(builder, ClientBuilder::tls).build().await?;
     let founding = client.ask(&Founding {}).await?;
-    // A node that may not ask learns the version from its first peer, but has a store by then.
+    // If this request is refused, the node learns the version only from its first peer, after it has created a store.
     if client.cluster().await.is_ok_and(|cluster| cluster.version < CLUSTER_VERSIONS.min) {
         return Ok(Err(UnsupportedCluster::Version1));
     }

@@ -19,14 +19,13 @@ use crate::process_time;
 
 const POLL: Duration = Duration::from_secs(2);
 
-/// This process on this machine.
 pub struct Host {
     file_system: String,
     has_bad_configuration: AtomicBool,
 }
 
 impl Host {
-    /// Takes the file system of the data directory as an argument, since the file system never changes.
+    /// `file_system` is that of the data directory, which never changes.
     pub fn new(file_system: String) -> Self {
         Self { file_system, has_bad_configuration: AtomicBool::new(false) }
     }

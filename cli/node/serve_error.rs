@@ -14,7 +14,6 @@ pub enum ServeError {
     Store(#[from] OpenError),
     #[error("can't open the store in memory: {0}")]
     Memory(#[from] MemoryOpenError),
-    /// The limit of open files is too low.
     #[error("can't start: {0}")]
     Files(#[from] TooFewFiles),
     /// A store in memory is configured, but the data directory holds a store on disk.
@@ -33,7 +32,6 @@ pub enum ServeError {
     Redis(#[from] cartwheel_resp::ListenError),
     #[error(transparent)]
     DynamoDb(cartwheel_http::ListenError),
-    /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
     Seed { seed: String, cause: Box<cartwheel_client::Error> },
     #[error("{key} differs from the setting on the seed {seed}")]

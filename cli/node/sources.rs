@@ -30,7 +30,6 @@ pub struct Setting {
     pub value: String,
 }
 
-/// A text that is not a setting.
 #[derive(Debug, thiserror::Error)]
 #[error("not SECTION.KEY=VALUE, as in coordination.read_fanout=all")]
 pub struct NoSetting;
@@ -115,7 +114,6 @@ impl Sources {
         Ok(())
     }
 
-    /// Adds one setting from text.
     pub fn setting(&mut self, origin: &str, key: &str, text: &str) -> Result<(), ConfigurationError> {
         let value = setting_from_text(key, text).map_err(|cause| refused(origin, cause))?;
         let mut names = key.rsplit('.');

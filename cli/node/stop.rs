@@ -19,7 +19,6 @@ pub enum StopReason {
     Fatal(String),
 }
 
-/// Waits for a reason to stop.
 pub struct Stopping {
     reasons: Receiver<StopReason>,
     sender: Sender<StopReason>,

@@ -70,7 +70,7 @@ impl NodeStore {
             }
             StorageKind::Rocksdb => {
                 match version_mark::check(config.node.data_dir.as_ref()) {
-                    // A force-removed node never sees an activation, and its records have the same format.
+                    // Salvage accepts version 1: a force-removed node misses the upgrade, and records have one format.
                     Err(StartError::Version(UnsupportedCluster::Version1)) if purpose == Purpose::Salvage => {}
                     checked => checked?,
                 }

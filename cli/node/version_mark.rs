@@ -13,6 +13,7 @@ use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_actors::node::{Node, StartError};
 use cartwheel_storage::{VERSION_MARK, holds_store};
 
+/// Fails if the directory's highest version mark, or a store without a mark, is not supported by this program.
 pub fn check(directory: &Path) -> Result<(), StartError> {
     // An unreadable directory is reported when the store is opened.
     let Ok(files) = fs::read_dir(directory) else {
@@ -26,7 +27,7 @@ pub fn check(directory: &Path) -> Result<(), StartError> {
     }
 }
 
-/// Marks each version after the one with which the store was created.
+/// Writes a mark whenever a newer cluster version becomes active. For a store in memory, `u16::MAX` waits forever.
 pub async fn keep(node: &Node, config: &Config) -> Infallible {
     let mut version = if config.storage.kind == StorageKind::Memory { u16::MAX } else { CLUSTER_VERSIONS.min };
     loop {
@@ -37,8 +38,8 @@ pub async fn keep(node: &Node, config: &Config) -> Infallible {
     }
 }
 
-/// Removes the mark of a new store whose peers have turned out to have version 1, and returns the refusal. Release 1.1
-/// may go on with this store, and would keep the mark.
+/// Removes the mark of a new store whose peers turn out to run version 1, and returns the error for that. Release 1.1
+/// may take over this store, and would leave the wrong mark in place.
 pub fn take_back(directory: &Path) -> StartError {
     let removed = fs::remove_file(directory.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min)));
     if let Err(error) = removed

@@ -70,7 +70,7 @@ impl Exporter<'_> {
         Ok(self.write(&batch).await?)
     }
 
-    /// `None` for a key that is left out.
+    /// Converts a stored value into the arguments of a Redis write; `None` for a key that is reported as left out.
     fn decode(&mut self, key: &Bytes, mut object: Object) -> Option<Fetched> {
         // The bucket of a database has no siblings.
         let Some(value) = object.values.pop() else {
@@ -109,6 +109,7 @@ impl Exporter<'_> {
         // The server has run the whole pipeline, so the keys after a refused key count too.
         let mut outcome = Ok(());
         for one in batch {
+            // One reply each for MULTI, UNLINK, the write, the optional PEXPIRE, and EXEC.
             let commands = if one.ttl.is_some() { 5 } else { 4 };
             let own = Value::Array(replies.by_ref().take(commands).collect());
             match check("a write", &own) {

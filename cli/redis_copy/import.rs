@@ -22,8 +22,8 @@ const SCAN_COUNT: u32 = 1000;
 /// How often a key is read if it changes between the commands that read it.
 const TRIES: u32 = 5;
 
-/// A collection that takes more of the server's memory than these bytes, and these for each item, is over the limit for
-/// certain, and is not fetched. They are generous, because a table keeps its size for a while after removals.
+/// A collection that takes more Redis memory than `MEMORY_MAX` plus `MEMORY_OF_ITEM_MAX` per item is surely over the
+/// limit, and is not fetched. Both are generous, because a table keeps its size for a while after removals.
 const MEMORY_MAX: u64 = 16 * REDIS_COLLECTION_LEN_MAX as u64;
 const MEMORY_OF_ITEM_MAX: u64 = 256;
 
@@ -156,7 +156,8 @@ impl Importer<'_> {
         Ok(kept)
     }
 
-    /// Leaves out the collections with huge items. The server visits each item, so the lengths are checked before.
+    /// Estimates each value's memory, and leaves out the collections with huge items. `MEMORY USAGE` visits every item,
+    /// so `read_lengths` must have left out the long collections first.
     async fn weigh(&mut self, found: Vec<Found>) -> Result<Vec<Found>, CopyError> {
         let fill = |pipeline: &mut Pipeline| {
             for one in &found {
@@ -187,7 +188,7 @@ impl Importer<'_> {
         let has_hashes = batch.iter().any(|one| one.of == Type::Hash);
         let had_field_expiries = has_hashes && self.has_field_expiries().await?;
         let mut fetched = self.fetch(batch).await?;
-        // The database's only expiry of a field may begin or end during the fetch.
+        // Ask before and after the fetch: the database's only field expiry may be set, or pass, in between.
         if had_field_expiries || (has_hashes && self.has_field_expiries().await?) {
             fetched = self.without_field_expiries(fetched).await?;
         }
@@ -225,6 +226,7 @@ impl Importer<'_> {
             };
             let value = results.next();
             let millis: i64 = parse("PTTL", results.next())?;
+            // PTTL replies -2 for a missing key, and -1 for a key without an expiry.
             if millis == -2 {
                 self.report.gone(&one.key);
             } else if is_wrong_type(value.as_ref()) {
@@ -237,7 +239,7 @@ impl Importer<'_> {
         Ok(fetched)
     }
 
-    /// `None` for a value over the limit.
+    /// Converts a reply of Redis into the stored value; `None` for a value over the limit, which is reported.
     fn encode(&mut self, one: &Found, reply: Option<Value>) -> Result<Option<Bytes>, CopyError> {
         let (command, _) = read_command(one.of);
         let mut unusable = None;
@@ -293,7 +295,7 @@ impl Importer<'_> {
                 let detail = format!("{expiring} of {} fields expire", times.len());
                 self.report.leave_out(&one.key, Reason::FieldExpiries, detail);
             } else if times.is_empty() || times.contains(&-2) {
-                // The missing field may have had an expiry.
+                // The key has another type now, or a field is gone (-2) that may have had an expiry: read it again.
                 self.changed.push(one.key);
             } else {
                 kept.push(one);

@@ -69,7 +69,7 @@ impl Login {
         if user.is_none() {
             return Ok(None);
         }
-        // No text names the user: to redis-cli, the word in `redis://WORD@HOST` is a password.
+        // The prompt omits the user's name: to redis-cli, the word in `redis://WORD@HOST` is a password.
         match credentials::prompt("Redis password: ") {
             Some(password) => Ok(Some(password.0)),
             None => Err(CopyError::NoPassword.into()),

@@ -13,7 +13,6 @@ use crate::output;
 const NAMED_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 100;
 
-/// The reason why a key was not copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {

@@ -14,7 +14,7 @@ pub const BATCH_BYTES: u64 = 8 * 1024 * 1024;
 
 pub const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The codes of the errors that pass by themselves.
+/// The codes of transient errors.
 const TRANSIENT: [&str; 4] = ["BUSY", "LOADING", "MASTERDOWN", "TRYAGAIN"];
 
 pub struct Server {

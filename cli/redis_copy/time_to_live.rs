@@ -18,7 +18,8 @@ impl TimeToLive {
         Self { left, since: Instant::now() }
     }
 
-    /// At least 1, so that a key that has expired on its way still replaces an older value at the target.
+    /// The milliseconds left: at least 1, so that a key that expires in transit still replaces the target's older
+    /// value.
     pub fn millis(self) -> u64 {
         let left = self.left.saturating_sub(self.since.elapsed());
         u64::try_from(left.as_millis()).unwrap_or(MILLIS_MAX).clamp(1, MILLIS_MAX)

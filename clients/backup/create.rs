@@ -112,6 +112,7 @@ pub async fn create(
     Ok((manifest, totals))
 }
 
+/// Keeps the selected buckets (all if `selection` is empty), and the internal buckets that a selected table needs.
 fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(), BackupError> {
     if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
         return Err(BackupError::NoSuchBucket { bucket: name.clone() });
@@ -124,8 +125,8 @@ fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(),
     Ok(())
 }
 
-/// The backup has only some records of a bucket that the nodes discarded meanwhile. It takes the bucket's state right
-/// after the truncation or deletion instead. Returns whether the cluster can have transactions.
+/// Updates the manifest for buckets that were truncated or deleted during the backup, whose records it holds only in
+/// part: they are recorded as empty, or left out. Returns whether the cluster can have transactions.
 async fn follow_deletions(
     nodes: &Nodes,
     repository: &Repository,
@@ -162,6 +163,7 @@ async fn follow_deletions(
     Ok(current.iter().any(Bucket::holds_transactions))
 }
 
+/// Fails if an acknowledged write may be only on nodes that are down.
 fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
     let down: Vec<_> = nodes.down.keys().copied().collect();
     for slice in nodes.slices(buckets) {
@@ -174,7 +176,8 @@ fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> 
     Ok(())
 }
 
-/// The slices of the newest intact manifest, finished or not.
+/// The base of an incremental backup: the slices of the newest intact manifest, finished or not. Fails if that manifest
+/// is of another cluster or bucket selection.
 async fn base(
     repository: &Repository,
     backups: &[Listed],

@@ -26,7 +26,6 @@ pub trait Storage {
 }
 
 pub trait Host {
-    /// The progress callback.
     fn report(&self, event: Event<'_>);
 
     /// The date, which may be wrong: it names backups, and does not order them.
@@ -43,7 +42,7 @@ pub enum Event<'a> {
         action: &'static str,
         steps: usize,
     },
-    /// The pass has finished so many steps, and has moved so many bytes.
+    /// The steps finished and the bytes moved since the pass began.
     Progress {
         steps: usize,
         bytes: u64,

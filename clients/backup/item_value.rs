@@ -52,7 +52,8 @@ impl ItemValue {
         self.expires_ms.is_some_and(|at| (1..=now_ms).contains(&at))
     }
 
-    /// Whether a value that was read has the expiry that a write of this value would give it, or gave it earlier.
+    /// Whether the stored value `held` has the expiry that a write of `self` sets. If `self` leaves the expiry to the
+    /// bucket, `held` must expire if and only if the bucket has a time to live.
     pub fn expires_as(&self, held: &Self, bucket_has_ttl: bool) -> bool {
         match self.expires_ms {
             Some(_) => held.expires_ms == self.expires_ms,
@@ -99,7 +100,6 @@ pub fn expired_values(record: &Record, now: WallTime) -> u64 {
     record.live().filter(|version| (1..=now.0).contains(&version.extras.expires_ms)).count() as u64
 }
 
-/// The milliseconds since 1970.
 pub fn ms_of(time: SystemTime) -> u64 {
     u64::try_from(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }

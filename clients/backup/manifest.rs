@@ -70,7 +70,6 @@ impl Manifest {
         self.slices.iter().flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
     }
 
-    /// This backup without some of its segments.
     pub fn without(&self, is_left_out: impl Fn(&SliceIndex, &Segment) -> bool) -> Self {
         let mut rest = self.clone();
         for (index, own) in self.slices.iter().zip(&mut rest.slices) {
@@ -119,7 +118,7 @@ impl Manifest {
         Ok(format!("{FORMAT} {}\n{body}", checksum(body.as_bytes())).into_bytes())
     }
 
-    /// The format of an intact manifest that another version has written.
+    /// The format name of an intact manifest in another format; `None` if it is damaged, or in the current format.
     pub fn other_format(bytes: &[u8]) -> Option<String> {
         let (head, body) = str::from_utf8(bytes).ok()?.split_once('\n')?;
         let (format, stored) = head.split_once(' ')?;

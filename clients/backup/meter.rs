@@ -57,7 +57,7 @@ impl<'a> Meter<'a> {
         self.report();
     }
 
-    /// Counts bytes, and waits until the rate limit allows them. A pause earns no burst.
+    /// Counts bytes, and waits until the rate limit allows them. Idle time is not saved up for a burst.
     pub async fn pace(&self, bytes: usize) {
         self.moved.set(self.moved.get() + bytes as u64);
         self.report();

@@ -57,6 +57,7 @@ impl Nodes {
         if members.view.phase != Phase::Stable || ring.epoch != epoch || is_newer {
             return Err(BackupError::LayoutChanging { epoch });
         }
+        // Each ring member starts as force-removed; the loop below finds the real state of those that are not.
         let removed = ring.members.iter().map(|member| (member.node, "force-removed".to_owned()));
         let (mut up, mut down) = (BTreeMap::new(), BTreeMap::from_iter(removed));
         for (member, connected) in members.members.iter().zip(connected) {
@@ -89,7 +90,7 @@ impl Nodes {
         self.ring.owners_of(slice.partition.0.into(), slice.keyspace)
     }
 
-    /// The request for the leaves of a slice, whose fields name the slice in other requests too.
+    /// The request for a slice's Merkle leaves. Other requests copy its fields to identify the slice.
     pub fn leaves(&self, slice: SliceId) -> SliceLeaves {
         let (_, n) = self.ring.preference_lists(slice.keyspace);
         // A node of version 1 would refuse the field.

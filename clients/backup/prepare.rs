@@ -60,6 +60,7 @@ impl Preparation<'_> {
         .await
     }
 
+    /// Waits until the node has finished a count of its hints after `since`.
     async fn count_after(&self, since: Instant, node: NodeId, client: &Client) -> Result<(), BackupError> {
         self.until(async || {
             let waited = since.elapsed();
@@ -96,7 +97,7 @@ impl Preparation<'_> {
         .await
     }
 
-    /// Polls until `look` names nothing to wait for.
+    /// Polls until `look` returns `None`, or the timeout passes. `Some` describes what is still awaited.
     async fn until(
         &self,
         mut look: impl AsyncFnMut() -> Result<Option<String>, BackupError>,

@@ -30,7 +30,7 @@ pub struct Pruned {
     pub freed_bytes: u64,
 }
 
-/// What a removal leaves, and what it takes.
+/// The plan of a removal: the backups to keep, and the files to delete.
 struct Sweep {
     pruned: Pruned,
     /// The files of manifests, the oldest of each backup first.
@@ -118,14 +118,15 @@ pub async fn delete(repository: &Repository, id: &str) -> Result<Pruned, BackupE
 }
 
 impl Sweep {
-    /// A backup saves a checkpoint before its first segment. So the files are listed before the backups: the writer of
-    /// every listed file is then in the list of backups.
+    /// Starts with all segments as garbage. Call it before listing the backups: a backup saves a checkpoint before its
+    /// first segment, so the writer of every segment found here is then in that list.
     async fn begin(repository: &Repository) -> Result<Self, BackupError> {
         let mut garbage = repository.segment_files().await?;
         garbage.retain(|file, _| writer_of(file).is_some());
         Ok(Self { pruned: Pruned::default(), manifests: Vec::new(), garbage })
     }
 
+    /// Spares a backup's segments. A finished backup loses its checkpoints; an unfinished one keeps all that it wrote.
     fn keep(&mut self, Listed { id, mut files }: Listed, manifest: &Manifest) {
         manifest.segments().for_each(|(_, segment)| _ = self.garbage.remove(&segment.file));
         if manifest.is_finished {

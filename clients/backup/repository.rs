@@ -22,7 +22,7 @@ use crate::leaves::Leaves;
 use crate::manifest::{Manifest, checksum, number_of};
 use crate::slice_index::Segment;
 
-/// How a file begins that the program `age` decrypts.
+/// The first bytes of a file encrypted with age.
 const ENCRYPTED: &[u8] = b"age-encryption.org/";
 
 pub struct Repository {
@@ -102,6 +102,7 @@ impl Repository {
         for (newer, backup) in backups.iter().enumerate() {
             let manifest = self.manifest(backup).await?;
             if manifest.is_finished {
+                // If the oldest backup is of another cluster, the repository is mixed.
                 if let Some(oldest) = backups[newer + 1..].last()
                     && let Ok(oldest) = self.manifest(oldest).await
                 {
@@ -130,7 +131,8 @@ impl Repository {
         })
     }
 
-    /// Saves a manifest that is not finished as the checkpoint with this number, and a finished one for good.
+    /// Saves a manifest: as checkpoint `number` if it is unfinished, else as the final one. Drops the previous
+    /// checkpoint.
     pub(crate) async fn save(&self, manifest: &mut Manifest, number: u32) -> Result<(), BackupError> {
         manifest.saved = self.host.now().unix_timestamp();
         let (id, is_finished) = (&manifest.id, manifest.is_finished);
@@ -155,12 +157,13 @@ impl Repository {
         Ok(self.list("damaged").await?.into_keys().map(|mark| mark.replacen("damaged/", "segments/", 1)).collect())
     }
 
+    /// Sets or clears the mark that says that a segment file is damaged.
     pub(crate) async fn mark(&self, file: &str, is_damaged: bool) -> Result<(), BackupError> {
         let mark = file.replacen("segments/", "damaged/", 1);
         if is_damaged { self.write(&mark, Bytes::new()).await.map(drop) } else { self.remove(&mark).await }
     }
 
-    /// Checks that every segment of a backup exists with its size.
+    /// Checks that every segment of a backup exists, and has the size that the manifest records.
     pub(crate) async fn check_files(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let files = self.segment_files().await?;
         manifest.segments().try_for_each(|(_, Segment { file, bytes, .. })| match files.get(file) {

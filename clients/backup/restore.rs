@@ -57,7 +57,7 @@ pub async fn restore(
     manifest: &Manifest,
     options: &RestoreOptions,
 ) -> Result<Restored, BackupError> {
-    // The checks before the long verification refuse quickly; the cluster is checked again for a current answer.
+    // Check the cluster before the long verification, to fail fast, and again afterwards.
     let ExportedMetadata { users: known, restoring, .. } =
         checked_nodes(target, manifest, options).await?.metadata().await?;
     // The first attempt of a restore has added the users, or has left them out.
@@ -69,7 +69,7 @@ pub async fn restore(
     manifest.users = users;
     let mut nodes = checked_nodes(target, &manifest, options).await?;
     begin(target, &nodes, &manifest).await?;
-    // The buckets have brought their keyspaces. Only the nodes that `begin` has waited for are sure to know them.
+    // The restored buckets may have added keyspaces, which only the nodes that `begin` waited for are sure to know.
     if let Some(client) = nodes.up.values().next() {
         nodes.ring.keyspaces = client.ring().await?.keyspaces;
     }
@@ -93,7 +93,7 @@ pub async fn restore(
     Ok(Restored { totals, gaps, users: manifest.users.into_iter().map(describe).collect() })
 }
 
-/// The original cluster may have deleted a user of the backup since.
+/// The note that names a restored user: the original cluster may have deleted that user after the backup.
 fn announcement(ExportedUser { name, grants, .. }: &ExportedUser) -> String {
     let roles: Vec<String> =
         grants.iter().map(|grant| format!("{} on {}", grant.role, grant.bucket.escape_debug())).collect();
@@ -104,7 +104,8 @@ fn announcement(ExportedUser { name, grants, .. }: &ExportedUser) -> String {
     )
 }
 
-/// The nodes of a cluster that this backup may be restored into.
+/// Connects to all nodes, and checks that the cluster is not the backup's original, and is empty or resumes this
+/// restore.
 async fn checked_nodes(
     target: &Target<'_>,
     manifest: &Manifest,

@@ -54,7 +54,7 @@ pub async fn restore_bucket(
     let client = (target.builder)().timeout(WRITE_TIMEOUT).retries(RETRIES).build().await?;
     // Another bucket may be that Redis database by now, and its clients must not see a half-restored bucket.
     let mut policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
-    // In another cluster, the keyspace of that number may have fewer replicas.
+    // In another cluster, the keyspace with this number may have other replicas: `None` lets the bucket's n choose one.
     if let Some(keyspace) = policy.keyspace {
         let is_known = target.client.buckets().await?.iter().any(|bucket| bucket.keyspace() == keyspace);
         let replicas = target.client.ring().await?.preference_lists(keyspace).1;
@@ -62,7 +62,7 @@ pub async fn restore_bucket(
             policy.keyspace = None;
         }
     }
-    // The first check refuses before the long verification, and the second gives a current answer.
+    // Check the target before the long verification, to fail fast, and again afterwards.
     check_target(target.client, &policy).await?;
     let of_bucket = Manifest {
         buckets: vec![original.clone()],
@@ -163,7 +163,8 @@ fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, Backu
     })
 }
 
-/// Refuses a bucket that has keys, since old values would become siblings of newer ones. Returns it if it exists.
+/// Returns the target bucket, if it exists. Refuses one of another type, conflict rule or primary key, and one that has
+/// keys, since old values would become siblings of newer ones.
 async fn check_target(client: &Client, policy: &Bucket) -> Result<Option<Bucket>, BackupError> {
     let bucket = policy.name.clone();
     match client.buckets().await?.into_iter().find(|own| own.name == bucket) {
@@ -194,7 +195,8 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// The keys of a segment that have values. Adds what it leaves out to `totals`.
+    /// A segment's keys with their unexpired values. An intent is applied if the backup has its transaction's commit.
+    /// Counts expired values and discarded intents in `totals`.
     async fn read(
         &self,
         segment: (&SliceIndex, &Segment),
@@ -243,7 +245,7 @@ impl Source<'_> {
         Ok(records)
     }
 
-    /// Reads only the segments with the record's Merkle leaf. `None` also if these are damaged.
+    /// Looks up a transaction record in the backup; `None` if it is absent, or its segment is damaged.
     async fn transaction_record(&self, address: &KeyAddress) -> Result<Option<TransactionRecord>, BackupError> {
         let Some(bucket) = self.whole.buckets.iter().find(|bucket| bucket.id == address.bucket) else {
             return Ok(None);
@@ -276,7 +278,7 @@ fn values(record: &Record, value_type: ValueType, now: WallTime) -> Vec<ItemValu
         return Vec::from_iter(counter::total(record, now).map(total));
     }
     let mut values: Vec<ItemValue> = record.visible(now).filter_map(ItemValue::of_version).collect();
-    // An element expires as its last add says. Zero, which is never, sorts last.
+    // A set element gets the expiry of its last add, so write the latest expiry last. Zero (never) wraps to the end.
     values.sort_by_key(|value| value.expires_ms.unwrap_or(0).wrapping_sub(1));
     values
 }
@@ -291,7 +293,7 @@ async fn write(
         match policy.value_type {
             ValueType::Counter => write_total(bucket, key, &value).await?,
             ValueType::Set => drop(value.add_to(bucket, key).await?),
-            // A client's write is newer than the backup, whatever the stamps say.
+            // Write only if absent: a client's write is newer than the backup, whatever the timestamps say.
             ValueType::Bytes if policy.conflict.keeps_greatest_stamp() => {
                 match value.put(bucket, key).if_absent().await {
                     Err(error) if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) => {

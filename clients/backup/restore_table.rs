@@ -13,8 +13,8 @@ use crate::repository::Repository;
 /// The most tries of a change that the table's indexer keeps overtaking.
 const TRIES: u32 = 8;
 
-/// The policy with which a missing table is created. Its global indexes come after its items: the indexer would call them
-/// complete as soon as it has caught up with the first items.
+/// The policy with which a missing table is created. Global indexes are added after the items are written: the indexer
+/// would mark them complete as soon as it had caught up with the first items.
 pub fn while_loading(mut policy: Bucket) -> Bucket {
     if let Some(schema) = &mut policy.table {
         let schema = Arc::make_mut(schema);
@@ -32,7 +32,8 @@ pub enum Indexes<'a> {
     With(&'a [Index]),
 }
 
-/// Turns the time to live of a table off, and begins a backfill of its global indexes.
+/// Turns a table's time to live off, removes or adds the backup's global indexes, and begins a backfill of the global
+/// indexes that it then has. Does nothing if `name` is no table.
 pub async fn prepare(client: &Client, name: &str, indexes: Indexes<'_>) -> Result<(), BackupError> {
     let mut tries = 1..TRIES;
     loop {

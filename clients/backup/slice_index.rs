@@ -57,7 +57,6 @@ impl SliceIndex {
         SliceId { partition: PartitionId(self.partition), keyspace: self.keyspace }
     }
 
-    /// The bytes of the segment files.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }

@@ -35,7 +35,7 @@ pub struct SliceReader<'a> {
     pub buckets: BTreeSet<BucketId>,
     /// The segment files that existed at the start, and have failed no verification.
     pub files: Files,
-    /// The failed and the begun reads of each node. The owner with the fewest is asked first.
+    /// Each node's (failed, started) reads. The owner with the fewest is asked first.
     pub reads: RefCell<BTreeMap<NodeId, (u32, u32)>>,
     /// Whether a record has had an intent, or was that of an unfinished transaction.
     pub has_met_intent: Cell<bool>,
@@ -163,7 +163,8 @@ impl SliceReader<'_> {
 }
 
 impl Reading {
-    /// Copies the records from `first` on if they are a small part of their page, which they would keep in memory.
+    /// Lets the page's buffer be freed: copies the records from index `first` on out of it, if they fill less than
+    /// half.
     fn release(&mut self, first: usize, page_len: usize) {
         let kept = self.records.get_mut(first..).unwrap_or_default();
         if kept.iter().map(|(key, record)| key.len() + record.len()).sum::<usize>() < page_len / 2 {
@@ -178,7 +179,7 @@ impl Reading {
         let digest = Record::digest_unchecked(&record).ok_or_else(|| of_owner("a record is too short"))?;
         self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), digest));
         if Record::is_unresolved(&record) {
-            // With a sum that no owner has, the next backup reads the leaf again, and so knows whether it has intents.
+            // Falsify the sum, so that the next backup reads the leaf again and learns whether it still has intents.
             self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), Digest([0; 16])));
         }
         if !Record::is_tombstone_unchecked(&record).map_err(of_owner)? {

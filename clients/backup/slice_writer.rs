@@ -55,6 +55,7 @@ impl SliceWriter<'_> {
         let mut totals = Totals { expired_values: self.expired_values(&records), ..Totals::default() };
         if packed.len() <= PACKED_LEN_MAX {
             records.iter().for_each(|(key, record)| self.expect(key, record));
+            // No record was filtered out and the partitions are the same: send the segment as it is.
             if records.len() == unpacked && bits == self.nodes.partition_bits() {
                 totals += self.write_packed(slice, packed).await?;
                 return Ok(totals);
@@ -72,7 +73,7 @@ impl SliceWriter<'_> {
         Ok(totals)
     }
 
-    /// The values that are written, and that the cluster deletes as soon as the restore has ended.
+    /// Counts the expired values, which are written too; the cluster deletes them once the restore has ended.
     fn expired_values(&self, records: &[(StoredKey, Bytes)]) -> u64 {
         let mut count = 0;
         for (key, record) in records {
@@ -86,6 +87,7 @@ impl SliceWriter<'_> {
         count
     }
 
+    /// Adds a record to the leaf sums that `compare` expects of the owners.
     fn expect(&self, key: &StoredKey, record: &Bytes) {
         let mut expected = self.expected.borrow_mut();
         let sums = expected.entry(self.slice_of(key)).or_insert_with(|| vec![Sum::default(); LEAVES.into()]);
@@ -199,6 +201,7 @@ async fn ask_patiently<M: Message>(client: &Client, message: &M) -> Result<M::Re
     }
 }
 
+/// Whether the error is transient.
 fn is_passing(error: &cartwheel_client::Error) -> bool {
     matches!(error.kind(), ErrorKind::Retry | ErrorKind::OutcomeUnknown)
         || matches!(error.refusal(), Some(RequestError::NotStored { .. }))

@@ -39,6 +39,7 @@ impl TransactionActivity {
     }
 }
 
+/// Each member's uptime and sent steps; `None` if a member has not replied, or has a transaction in flight or stuck.
 fn at_rest(members: Vec<MemberStatus>) -> Option<BTreeMap<NodeId, (Duration, u64)>> {
     let mut all = BTreeMap::new();
     for MemberStatus { node, status } in members {

@@ -51,6 +51,7 @@ pub async fn intact_part(
     }
 }
 
+/// Reads every segment, returns the missing and damaged ones, and updates the repository's damage marks to match.
 async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZeroU64>) -> Result<Vec<Gap>, BackupError> {
     let marked = repository.marked().await?;
     let meter = &Meter::start(&*repository.host, "verify", manifest.segments().count(), rate);

@@ -55,7 +55,6 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// Failure of a request that was not sent.
     pub(crate) fn unsent(cause: AttemptError) -> Self {
         Self { cause, sent: false }
     }

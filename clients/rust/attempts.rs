@@ -70,7 +70,7 @@ impl Attempts {
         self.time.deadline()
     }
 
-    /// Frame flags for the request's next attempt. Only a write that may have been applied is flagged as repeated.
+    /// Frame flags for the next attempt: `REPEATED` if the caller or an earlier attempt may have applied the write.
     pub(crate) fn flags(&self) -> Flags {
         if self.repeated || Attempt::any_in_doubt(&self.failed) { Flags::REPEATED } else { Flags::REQUEST }
     }
@@ -95,7 +95,7 @@ impl Attempts {
         &self.failed
     }
 
-    /// The history of attempts of a request whose last attempt got a reply.
+    /// The history of a request whose last attempt got a reply from `endpoint`. Logs the failed attempts.
     pub(crate) fn into_route(self, endpoint: Arc<str>, duration: Duration) -> Route {
         if !self.failed.is_empty() {
             let failed = Listed(&self.failed);
@@ -132,7 +132,6 @@ impl Attempts {
         Error::of(std::mem::take(&mut self.failed))
     }
 
-    /// The error of the request after its last attempt.
     fn end(&mut self, last: Attempt) -> Error {
         let after = match &last.cause {
             // The node's timeout error covers only the last attempt, so report the whole request's time.
@@ -150,7 +149,6 @@ impl Attempts {
         }
     }
 }
-/// The pauses between the attempts of one request.
 #[derive(Debug)]
 pub(crate) struct Pauses {
     left: u32,
@@ -179,7 +177,7 @@ impl Pauses {
         if !refusal.is_retryable() {
             return None;
         }
-        // Only the timeout ends the wait for a rate limit.
+        // `RateLimited` gives its retry back, so only the request's timeout ends such retries.
         self.left = self.left.checked_sub(1)? + u32::from(matches!(refusal, RequestError::RateLimited { .. }));
         let settings = &self.settings;
         let delays = self.delays.get_or_insert_with(|| growing(settings.entropy.seed()));
@@ -208,9 +206,7 @@ fn growing(seed: u64) -> ExponentialBackoff {
 
 /// The attempts of a request that got a reply.
 pub(crate) struct Route {
-    /// The attempts that failed before the reply.
     pub(crate) failed: Vec<Attempt>,
-    /// The endpoint that replied.
     pub(crate) endpoint: Arc<str>,
     /// How long the last attempt took.
     pub(crate) duration: Duration,
@@ -227,7 +223,6 @@ impl Route {
         Attempt { endpoint: self.endpoint.clone(), cause, duration: self.duration, in_doubt }
     }
 
-    /// The error of a request with an invalid reply.
     pub(crate) fn bad_answer(mut self, cause: BadAnswer, effect: Effect) -> Error {
         let last = self.last(AttemptError::BadAnswer(cause), effect == Effect::Write);
         self.failed.push(last);

@@ -47,7 +47,6 @@ impl Client {
         Self::from_url(&url.to_string_lossy()).await
     }
 
-    /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
         Ok(Self(Arc::new(Shared::open(settings, follows_layout).await?)))
     }
@@ -96,8 +95,8 @@ impl Client {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
     }
 
-    /// Puts all later versions and fencing tokens of a linearizable bucket above those that any bucket or cluster has
-    /// given so far, if the clocks are right. Call it before you copy keys into the bucket.
+    /// Makes the future versions and fencing tokens of a linearizable bucket exceed all that any bucket or cluster has
+    /// issued so far, if the clocks are right. Call it before you copy keys into the bucket.
     pub async fn raise_versions(&self, name: &str) -> Result<(), Error> {
         self.change_bucket(name, BucketEdit::RaiseVersions).await.map(drop)
     }
@@ -108,7 +107,7 @@ impl Client {
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
-    /// The keys and bytes of one copy of each bucket, as one owner of each slice has counted them.
+    /// Returns the number of keys and bytes in each bucket, counting one replica of each key.
     pub async fn bucket_sizes(&self) -> Result<Vec<BucketSize>, Error> {
         self.ask(&BucketSizes {}).await
     }
@@ -230,7 +229,7 @@ impl Client {
         self.0.exchange().ask(message, self.0.time(None)).await
     }
 
-    /// An id by which the nodes recognize the retries of a command. It fits into a number of JSON.
+    /// A random id by which the nodes recognize the retries of a command. It is not zero, and has 53 bits to fit JSON.
     fn command_id(&self) -> u64 {
         (u128::from_be_bytes(self.new_request_id().0) as u64 >> 11).max(1)
     }

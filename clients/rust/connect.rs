@@ -38,7 +38,7 @@ pub struct Streams {
 pub struct TcpConnect;
 
 impl Connect for TcpConnect {
-    /// A name with several addresses of one family stands for `name:port (address:port)` with each of them.
+    /// Resolves a name with several addresses of one family to an endpoint `name:port (address:port)` for each address.
     fn resolve(&self, endpoint: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
         let name = endpoint.parse::<SocketAddr>().is_err().then(|| endpoint.to_owned())?;
         Some(Box::pin(async move { Ok(by_address(&name, lookup_host(&name).await?.collect())) }))
@@ -53,7 +53,8 @@ impl Connect for TcpConnect {
     }
 }
 
-/// One IPv4 and one IPv6 address are one machine, which often listens on only one of them.
+/// One endpoint for each address, or only `name` if it has at most one IPv4 and one IPv6 address: those are one
+/// machine, which often listens on only one of them.
 fn by_address(name: &str, addresses: BTreeSet<SocketAddr>) -> Vec<String> {
     let (v4, v6): (Vec<_>, Vec<_>) = addresses.into_iter().partition(SocketAddr::is_ipv4);
     if v4.len().max(v6.len()) < 2 {
@@ -62,7 +63,7 @@ fn by_address(name: &str, addresses: BTreeSet<SocketAddr>) -> Vec<String> {
     v4.iter().chain(&v6).map(|address| format!("{name} ({address})")).collect()
 }
 
-/// The name of an endpoint with its port, and where to connect to.
+/// Splits `name:port (address:port)` into its two parts. Any other endpoint is both name and address.
 pub(crate) fn name_and_address(endpoint: &str) -> (&str, &str) {
     endpoint.strip_suffix(')').and_then(|rest| rest.split_once(" (")).unwrap_or((endpoint, endpoint))
 }

@@ -115,6 +115,7 @@ impl Increment {
         self
     }
 
+    /// Sends the increment as a transaction of one item, and reports a failed item as a plain increment would.
     async fn send_as_transaction(
         self,
         request: RequestId,

@@ -74,6 +74,7 @@ impl Delete {
         let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
         let needs_no_read = matches!(self.condition, Some(Condition::Version(_) | Condition::Value(_)));
         if let Some(context) = self.context.or_else(|| needs_no_read.then(Context::default)) {
+            // `true`: an earlier request may have used the caller's id.
             call.given = self.request_id.map(|id| (id, true));
             return call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
         }

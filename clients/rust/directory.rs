@@ -47,7 +47,7 @@ impl Directory {
             let keyspace = bucket.keyspace();
             let of_partition = |partition| Vec::from_iter(ring.owners_of(partition, keyspace).iter().map(number));
             owners.entry(keyspace).or_insert_with(|| (0..ring.owners.len()).map(of_partition).collect());
-            // The other owners of a register forward its writes to the first.
+            // Route a register only to its first owner, to which the others forward writes. `usize::MAX`: any owner.
             let coordinators = if bucket.is_linearizable() { 1 } else { usize::MAX };
             routes.insert(bucket.name, (bucket.id, keyspace, coordinators));
         }
@@ -61,7 +61,7 @@ impl Directory {
         }
     }
 
-    /// Records the layout epoch that a reply carried.
+    /// Wakes the waiter of `outdated` if a reply's layout epoch is newer than this routing table.
     pub(crate) fn observe(&self, epoch: u64) {
         if epoch > self.epoch {
             self.outdated.notify_one();

@@ -84,7 +84,7 @@ impl Endpoints {
             let is_owner = preferred.owners.contains(&link.endpoint);
             let is_down = matches!(rank, Rank::Down(_));
             let is_avoided = preferred.avoided.contains(&link.endpoint);
-            // A request gives an avoided endpoint only one chance.
+            // The least tuple wins. An avoided endpoint that this request has tried beats only those that are down.
             (is_down, is_avoided && last_try.is_some(), last_try, !is_near, is_avoided, rank, !is_owner)
         };
         let usable = || open.iter().filter(|link| !link.connection.has_ended());
@@ -121,7 +121,7 @@ impl Endpoints {
         self.state().open.iter().find(|link| link.endpoint == endpoint).cloned()
     }
 
-    /// Records the outcome of a request that was sent at `sent`.
+    /// Updates the endpoint's health with the outcome of a request that was sent at `sent`.
     pub(crate) fn replied<T>(&self, endpoint: usize, kind: Kind, sent: Instant, reply: &Result<T, Failure>) {
         let (sent, now) = (self.moment(sent), self.now());
         let entropy = &mut &*self.settings.entropy;
@@ -148,7 +148,7 @@ impl Endpoints {
         self.state().open.push(link);
     }
 
-    /// Notes the end of a connection that was opened at `opened`.
+    /// Removes a connection that was opened at `opened` and has ended, and marks its endpoint as down.
     pub(crate) fn ended(&self, link: &Link, opened: Moment, cause: &Arc<ConnectionError>) {
         let now = self.now();
         let state = &mut *self.state();

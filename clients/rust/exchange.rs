@@ -40,7 +40,6 @@ pub(crate) struct Exchange {
     _tasks: Arc<JoinSet<()>>,
 }
 
-/// The outcome of one attempt.
 struct Outcome {
     endpoint: usize,
     duration: Duration,
@@ -55,7 +54,6 @@ impl Exchange {
         Ok(exchange)
     }
 
-    /// Starts to open the connections.
     pub(crate) fn start(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         let pool = Pool::new(settings.clone());
@@ -64,7 +62,6 @@ impl Exchange {
         Self { pool, settings, directory: None, hedger, _tasks: tasks }
     }
 
-    /// Waits until the first connection is established.
     pub(crate) async fn first_contact(&self) -> Result<(), Error> {
         self.pool.first_contact().await.map(drop).map_err(Error::of)
     }
@@ -119,6 +116,7 @@ impl Exchange {
         }
     }
 
+    /// Sends attempts of a request, hedging the late ones, until one gets a reply or `attempts` allows no more.
     async fn send(
         &self,
         kind: Kind,
@@ -157,6 +155,7 @@ impl Exchange {
                 },
                 _ => first.as_mut().await,
             };
+            // The outcome is that of the hedge, so record the first attempt as unanswered.
             if endpoint != link.endpoint {
                 attempts.supersede(self.settings.endpoints[link.endpoint].clone(), began.elapsed());
             }
@@ -193,7 +192,7 @@ impl Exchange {
         deadline: Instant,
     ) -> Outcome {
         if Effect::of(kind) == Effect::Write {
-            // The context in a reply to the first attempt may not cover the hedge.
+            // The hedge's outcome counts unless it had no effect: the first reply's context may not cover the hedge.
             let hedge = self.attempt(link, kind, Flags::REPEATED, body, deadline).await;
             let is_void = hedge.reply.as_ref().is_err_and(has_had_no_effect);
             return if is_void { first.await } else { hedge };

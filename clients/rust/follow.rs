@@ -61,6 +61,7 @@ pub(crate) async fn follow_names(current: Arc<Current>) {
     }
 }
 
+/// Resolves the endpoints' names, and switches to new connections if an address has changed and one of them opens.
 async fn resolve_again(current: &Current) {
     let Some(settings) = current.get().settings.resolved_again().await else {
         return;
@@ -76,6 +77,7 @@ async fn resolve_again(current: &Current) {
     }
 }
 
+/// Fetches the layout and the buckets, and returns an exchange that routes by them and connects to all members.
 async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let time = || TimeLimit::start(exchange.settings.timeout);
     let ring = exchange.ask(&Ring {}, time()).await?;

@@ -54,8 +54,8 @@ impl KeyCall {
         self.get_with(context, part, self.options.for_read()).await
     }
 
-    /// The read before an unconditional write. It has the write's w, with which the node reads if too few owners are up
-    /// for the bucket's r.
+    /// Reads the key before an unconditional write. The read carries the write's w, which the node uses in place of the
+    /// bucket's r if too few owners are up.
     pub(crate) async fn get_before_write(&self, part: Part) -> Result<Got, Error> {
         self.get_with(Bytes::new(), Some(part), self.options).await
     }
@@ -66,7 +66,7 @@ impl KeyCall {
         Ok(self.exchange.ask_with_route(&get, owners, false, self.time).await?.0)
     }
 
-    /// Returns the total of an increment too.
+    /// Sends a put. Returns its result and, for an increment, the counter's total.
     pub(crate) async fn put(
         &self,
         operation: Operation,
@@ -92,7 +92,7 @@ impl KeyCall {
         Ok((Written::of_put(done, route.is_in_doubt()), total))
     }
 
-    /// `id` derives the request id from the caller's.
+    /// Sends a delete. If the caller has given a request id, `id` derives the delete's id from it.
     pub(crate) async fn delete(
         &self,
         context: Bytes,
@@ -118,7 +118,7 @@ impl KeyCall {
         Ok(Written::of_delete(done, route.is_in_doubt()))
     }
 
-    /// Reads a part of the key once, and deletes exactly that, so that no retry takes a later write (decision 90).
+    /// Reads a part of the key once and deletes exactly that, so that no retry removes a later write (decision 90).
     pub(crate) async fn delete_part(
         &self,
         part: Part,
@@ -131,16 +131,16 @@ impl KeyCall {
             self.get_before_write(part).await?
         };
         let found = values.len();
-        // A delete with the caller's id is recorded even if it finds nothing, or the caller's retry could take a later add.
+        // With the caller's id, delete even if nothing was found, or the caller's retry could remove a later add.
         if found == 0 && self.given.is_none() {
             return Ok(Written { context: Context::from_bytes(context), explain, found, in_doubt: false, version });
         }
         let deleted = self.delete(context, condition, id).await?;
-        // Of two racing deletes in a linearizable bucket, only one finds the value.
+        // A linearizable bucket (it has versions) counts exactly: only one of two racing deletes finds the value.
         Ok(if version.is_some() { deleted } else { Written { found, ..deleted } })
     }
 
-    /// Whether a write has lost a race and written nothing, so that the operation may read again. Pauses before that.
+    /// Whether to read and write again: the condition failed, nothing was written, and time is left. If so, backs off.
     pub(crate) async fn starts_again(&mut self, error: &Error) -> bool {
         let has_lost = matches!(error.refusal(), Some(RequestError::ConditionFailed { .. }));
         if !has_lost || error.outcome_is_unknown() || !self.time.allows(2 * self.pause) {

@@ -84,7 +84,7 @@ pub struct LockHolder {
 }
 
 impl LockHolder {
-    /// The holder in the value of a lock's key, as a get or the event of a watch has it.
+    /// Parses the value of a lock's key, as a get or a watch returns it.
     pub fn of(stored: &Bytes) -> Self {
         match stored.iter().position(|byte| *byte == b' ') {
             Some(at) => Self { id: stored.slice(..at), value: stored.slice(at + 1..) },
@@ -176,7 +176,7 @@ impl Acquire {
         loop {
             let until = claim.held_until();
             let error = match claim.take().await {
-                // The holder needs time for its first renewal.
+                // Accept the lock only with a third of the lease left, which the first renewal needs.
                 Ok(token) if Instant::now() + claim.lease / 3 < until => return Ok(Lock::new(claim, token, until)),
                 Ok(_) => Error::LeaseLost,
                 Err(error) if has_failed_condition(&error) => Error::LockHeld { waited: started.elapsed() },
@@ -189,9 +189,10 @@ impl Acquire {
                 return Err(error);
             }
             on_wait(&error);
-            // A new watch asks all nodes, which a short wait is not worth.
+            // Wait on the change feed only after a few polls: a new watch asks all nodes.
             if let Some(changes) = watch.as_mut().filter(|_| is_held && pause > 4 * PAUSE_MIN) {
                 match tokio::time::timeout(left.min(WATCHED_PAUSE), released(changes)).await {
+                    // After a permanent error, such as a bucket without a feed, only poll.
                     Ok(Err(error)) => watch = watch.filter(|_| error.is_transient()),
                     _ => continue,
                 }
@@ -213,7 +214,7 @@ impl Claim {
         self.bucket.put(&self.name, self.holder.clone()).ttl(self.lease)
     }
 
-    /// Returns the fencing token.
+    /// Tries once to acquire the lock, and returns the fencing token.
     async fn take(&self) -> Result<u64, Error> {
         let is_own = |error: &Error| matches!(error.refusal(), Some(RequestError::ConditionFailed { value: Some(value), .. }) if *value == self.holder);
         // Unlike `if_absent`, this condition is refused by a bucket that could grant the lock twice.
@@ -231,13 +232,14 @@ impl Claim {
             let until = *held_until.borrow();
             sleep_until(until - self.lease * 2 / 3).await;
             match timeout_at(until, self.renew()).await {
-                // After a pause of the process, a reply may be ready although the holder was told of the loss.
+                // Ignore a renewal that is seen late, as after a process pause: `is_held` may already have been false.
                 Ok(Some(next)) if Instant::now() < until => _ = held_until.send_replace(next),
                 _ => return,
             }
         }
     }
 
+    /// Renews the lease, retrying transient errors. Returns the new `held_until`; `None` after any other error.
     async fn renew(&self) -> Option<Instant> {
         let mut tries = FuturesUnordered::new();
         // Tries overlap: one at a frozen node must not use up the lease, and one at a slow disk must not be cut short.
@@ -301,7 +303,7 @@ impl Lock {
         let Claim { bucket, name, holder, .. } = self.claim;
         match bucket.delete(name).if_value(holder).await {
             _ if !was_held => Err(Error::LeaseLost),
-            // A lease that has ended during a slow release has covered all the work.
+            // The key is no longer ours. That is fine if the lease ran out during the release, after the work.
             Err(error) if has_failed_condition(&error) => {
                 (Instant::now() >= held_until).then_some(()).ok_or(Error::LeaseLost)
             }
@@ -314,7 +316,7 @@ fn has_failed_condition(error: &Error) -> bool {
     matches!(error.refusal(), Some(RequestError::ConditionFailed { .. }))
 }
 
-/// Waits for a batch without a holder. The first batch is empty if the lock is free already.
+/// Waits for a batch of the watch without a put of the lock. The first batch is empty if the lock is free already.
 async fn released(watch: &mut Watch) -> Result<(), Error> {
     while watch.next().await?.events.iter().any(|event| event.kind == EventKind::Put) {}
     Ok(())

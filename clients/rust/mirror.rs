@@ -114,8 +114,9 @@ impl Follower {
         }
     }
 
+    /// Applies the watch's next batch, and publishes the copy once it has caught up. `StaleCursor` starts a reload.
     async fn poll(&mut self) -> Result<(), Error> {
-        // Without a wait, a batch that is caught up covers all acknowledged writes.
+        // Long-poll only while current: only without a wait does a caught-up batch cover all acknowledged writes.
         let is_current = self.loading.is_none() && locked(&self.state).error.is_none();
         self.watch.message.wait_ms = if is_current { self.heartbeat_ms } else { 0 };
         let outcome = self.watch.next().await;

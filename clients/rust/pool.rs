@@ -63,7 +63,7 @@ impl Pool {
         }
     }
 
-    /// Waits until the first backoff pause among a lane's endpoints ends. Waiting requests may shorten the pause.
+    /// Returns the lane's endpoint whose backoff ends first, once it has ended. Waiting requests may shorten a backoff.
     async fn next_try(&self, lane: &[usize]) -> usize {
         loop {
             let mut wanted = std::pin::pin!(self.wanted.notified());
@@ -92,7 +92,7 @@ impl Pool {
         self.idle.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Opens a connection and runs it until it ends.
+    /// Opens a connection and runs it. Returns why it has ended, or could not be opened.
     async fn connect(&self, endpoint: usize) -> Arc<ConnectionError> {
         let (connect, began) = (&*self.settings.connect, self.endpoints.now());
         let name = &self.settings.endpoints[endpoint];
@@ -133,7 +133,6 @@ impl Pool {
         }
     }
 
-    /// Waits for the first connection.
     pub(crate) async fn first_contact(&self) -> Result<Link, Vec<Attempt>> {
         let deadline = TimeLimit::start(self.settings.timeout).deadline();
         self.wait(&[], Moment::default(), deadline).await

@@ -146,7 +146,6 @@ impl Put {
     }
 }
 
-/// Boxes the attributes for the put message; `None` if they are empty.
 pub(crate) fn boxed(attributes: Attributes) -> Option<Box<Attributes>> {
     (!attributes.is_empty()).then(|| Box::new(attributes))
 }

@@ -27,7 +27,7 @@ pub(crate) trait Stamped {
         match refusal {
             RequestError::WrongStamp { offset_ms, time_ms } => {
                 clock.correct(*time_ms);
-                // The earlier attempt may have been overwritten since, which a later stamp would undo.
+                // An earlier attempt may have been applied and overwritten since; a later stamp would resurrect it.
                 if in_doubt && *offset_ms < 0 {
                     return false;
                 }

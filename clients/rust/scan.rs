@@ -87,7 +87,7 @@ impl Scan {
         self
     }
 
-    /// Lists the keys that contain the delimiter after the prefix once, as one of [`ScanPage::prefixes`].
+    /// Groups the keys that contain the delimiter after the prefix: each group is one of [`ScanPage::prefixes`].
     pub fn delimiter(mut self, delimiter: impl AsRef<[u8]>) -> Self {
         self.message.delimiter = Bytes::copy_from_slice(delimiter.as_ref());
         self

@@ -127,8 +127,8 @@ write_options!(Remove);
 awaited!(Remove => Result<Written, Error>);
 
 impl Remove {
-    /// Sets the id of the remove, for retries of your own: see [`Put::request_id`](crate::Put::request_id). Without an id, each remove takes the
-    /// adds that it finds.
+    /// Sets the id of the remove, for retries of your own: see [`Put::request_id`](crate::Put::request_id). Without an
+    /// id, each remove deletes the adds that it finds.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
         self

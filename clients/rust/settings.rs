@@ -31,9 +31,7 @@ pub(crate) struct Settings {
     pub(crate) connections: Option<usize>,
     /// Timeout of a request with all its attempts.
     pub(crate) timeout: Duration,
-    /// Timeout of one attempt.
     pub(crate) attempt_timeout: Duration,
-    /// Maximum number of retries.
     pub(crate) retries: u32,
     pub(crate) hedging: bool,
     pub(crate) linearizable: Arc<LinearizableBuckets>,
@@ -96,7 +94,6 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// Random source shared by all parts of a client.
 pub(crate) struct SharedEntropy(Mutex<Box<dyn Entropy + Send>>);
 
 impl SharedEntropy {

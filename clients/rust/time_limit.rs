@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Start and timeout of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeLimit {
     began: Instant,
@@ -17,11 +16,11 @@ pub(crate) struct TimeLimit {
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 impl TimeLimit {
-    /// Starts the timeout now.
     pub(crate) fn start(timeout: Duration) -> Self {
         Self { began: Instant::now(), timeout: timeout.min(TIMEOUT_MAX), wait: Duration::ZERO }
     }
 
+    /// Extends the timeout by `wait`, for which the node may hold a long poll.
     pub(crate) fn waiting(self, wait: Duration) -> Self {
         Self { timeout: self.timeout + wait, wait, ..self }
     }

@@ -258,7 +258,7 @@ impl Client {
                 Err(error) if is_lost_race(&error) && time.allows(ROUND_TIME_MIN) => has_lost_a_race = true,
                 Err(error) => return Err(error.into()),
             }
-            // Without a key lock, the time of a commit is mostly its wait for other updates.
+            // Count the commit in `last_try_ms` only under a key lock: otherwise it mostly waits for other updates.
             if snapshot.is_reserved {
                 ended = time.elapsed();
             }
@@ -266,7 +266,7 @@ impl Client {
         }
     }
 
-    /// Ends the key locks of an update that writes nothing. After a failure, they end a little later.
+    /// Releases the key locks of an update that writes nothing. If the release fails, the locks end a little later.
     async fn release(&self, mut items: Vec<TransactItem>, request: RequestId, time: TimeLimit) {
         for item in &mut items {
             (item.condition, item.action, item.expiry) = (None, ItemAction::Check, None);

@@ -143,10 +143,11 @@ impl<C: Codec> Typed<C> {
                 continue;
             }
             match error.refusal().filter(|_| !error.outcome_is_unknown() && rounds.next().is_some()) {
-                // The coordinator may have siblings that a read would miss.
+                // Merge the siblings from the refusal next: the coordinator may have some that a read would miss.
                 Some(RequestError::TooManySiblings { values, context, .. }) => {
                     refused = Some((values.clone(), context.clone()))
                 }
+                // Too large for one reply: replace the refusal's siblings by their merge, and read again.
                 Some(RequestError::RecordTooLarge { values, context, .. }) => {
                     let Some(merged) = merge(values)? else { return Err(error) };
                     self.store(&call, &merged, context.clone(), None, self.expiry.or(Expiry::kept(values))).await?;

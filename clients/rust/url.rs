@@ -74,6 +74,7 @@ fn endpoint(host: &str) -> Result<String, UrlError> {
         Some((name, port)) if !host.ends_with(']') => (name, port.parse().ok().filter(|port| *port > 0)),
         _ => (host, Some(DEFAULT_PORT)),
     };
+    // Only an IPv6 address has colons, and it must be in brackets.
     let is_name = !name.is_empty() && !name.contains(['/', '#', ' ']) && name.contains(':') == name.starts_with('[');
     let endpoint = port.filter(|_| is_name).map(|port| format!("{name}:{port}"));
     endpoint.ok_or_else(|| invalid("a node is host, host:port or [IPv6]:port; percent-encode a password"))

@@ -105,8 +105,8 @@ impl Watch {
         self
     }
 
-    /// Sets the longest wait for a batch: 5 s by default, and at most 50 s. A node that stays silent for an attempt's
-    /// timeout longer counts as failed. With zero, a watch that is caught up has reported all acknowledged writes.
+    /// Sets the longest wait for a batch: 5 s by default, and at most 50 s. A node counts as failed after this wait
+    /// plus the attempt timeout. With zero, a watch that is caught up has reported all acknowledged writes.
     pub fn heartbeat(mut self, heartbeat: Duration) -> Self {
         self.message.wait_ms = heartbeat.min(HEARTBEAT_MAX).as_millis() as u32;
         self

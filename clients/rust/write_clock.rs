@@ -46,7 +46,7 @@ impl WriteClock {
         Some(then.saturating_add(u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)))
     }
 
-    /// Issues a timestamp that is higher than the timestamps of this client's earlier writes.
+    /// Issues a timestamp above those of this client's earlier writes; `None` until a node has reported the time.
     pub(crate) fn issue(&self) -> Option<Issued> {
         let mut state = self.state();
         let (Stamp(then), at) = state.reading?;

@@ -28,7 +28,7 @@ thread_local! {
     static SIGNING_KEYS: RefCell<BTreeMap<String, hmac::Key>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Reads the body of a request. Without TLS there are no users, and any signature passes.
+/// Identifies the caller, and reads the body. Without TLS there are no users, and any signature passes.
 pub async fn authenticate(
     gateway: &Gateway,
     peer: &Peer,

@@ -80,7 +80,7 @@ impl<'a> IndexEntries<'a> {
         Ok(keys.into_iter().map(|entry| (entry, got.version.unwrap_or(0))).collect())
     }
 
-    /// Writes those entries that don't name their item's version yet.
+    /// Writes each entry whose stored value is missing or differs from the given version of its item.
     pub async fn repair(&self, entries: Vec<Entry>) -> Result<(), RequestError> {
         let stored = self.session.get_all(&self.bucket, entries.iter().map(|(key, _)| key.clone()).collect()).await?;
         let mut lacking = Vec::new();
@@ -92,7 +92,7 @@ impl<'a> IndexEntries<'a> {
         self.add(lacking).await
     }
 
-    /// Those of these entries that exist, with their own versions.
+    /// Reads the entries with these keys, and returns the existing ones with the versions of their own registers.
     pub async fn read(&self, keys: Vec<Bytes>) -> Result<Vec<Entry>, RequestError> {
         let stored = self.session.as_node().get_all(&self.bucket, keys.clone()).await?;
         let entries = keys.into_iter().zip(stored).map(|(key, got)| (key, got.version.unwrap_or(0)));
@@ -174,7 +174,7 @@ impl<'a> IndexEntries<'a> {
         Ok(())
     }
 
-    /// Those of these entries that exist, and are stale.
+    /// Reads the entries with these keys and their items, and returns the entries that no item needs.
     pub async fn find_stale(&self, keys: Vec<Bytes>) -> Result<Stale, RequestError> {
         let mut stale = Stale::default();
         for entries in self.read(keys).await?.chunks(ITEMS_AT_ONCE) {

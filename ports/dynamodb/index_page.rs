@@ -68,7 +68,7 @@ impl<'a> IndexPage<'a> {
         len
     }
 
-    /// Notes that the items of all entries up to this one were added.
+    /// Moves the items that sort up to `entry` from `ahead` to `passed`. Call it once all entries up to it are added.
     pub fn pass(&mut self, entry: &Bytes) {
         let is_reversed = self.is_reversed();
         while let Some(next) = if is_reversed { self.ahead.last_entry() } else { self.ahead.first_entry() } {

@@ -78,7 +78,7 @@ impl RefusedAttempts {
         }
     }
 
-    /// Whether the attempt before this retry was noted. Only one attempt is told so.
+    /// Whether the attempt before this retry was refused without effect. Removes the note, so it is true only once.
     pub fn take_predecessor(&mut self, retry: Invocation) -> bool {
         self.0.remove(&(retry.request.0, retry.attempt.saturating_sub(1)))
     }

@@ -62,7 +62,7 @@ pub fn item_partition(value: &Value) -> Vec<u8> {
     key
 }
 
-/// Two values may share a hash, so a query compares the attribute of each item too.
+/// The partition key of an index entry. Two values may share its hash, so a query compares each item's attribute too.
 pub fn entry_partition(index: &Index, value: &Value) -> Vec<u8> {
     format!("{:x}:{:06x}:{:016x}", index.number, segment_hash(value), xxh3_64(&bytes_of(value))).into_bytes()
 }
@@ -132,7 +132,7 @@ impl KeyRange {
         }
     }
 
-    /// Leaves out a key, and all keys that a read has passed before it.
+    /// Narrows the range to the keys after `key`, in the direction of the read.
     pub fn skip_through(&mut self, key: &[u8], is_reversed: bool) {
         if !is_reversed {
             self.start = [key, &[0]].concat().max(std::mem::take(&mut self.start));
@@ -150,12 +150,10 @@ impl KeyRange {
     }
 }
 
-/// The part of a key before its sort key.
 pub fn partition_part(key: &[u8]) -> &[u8] {
     split_key(key).map_or(key, |(partition, _)| partition)
 }
 
-/// The part of a key after its partition key.
 pub fn sort_part(key: &[u8]) -> &[u8] {
     split_key(key).map_or(&[], |(_, sort)| sort)
 }

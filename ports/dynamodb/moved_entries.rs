@@ -31,7 +31,7 @@ pub struct MovedEntries(Arc<SharedStats<Queue>>);
 struct Queue {
     /// In the order of their times.
     due: VecDeque<(Instant, BucketId, Entry)>,
-    /// The newest queued version of each entry, which every reader finds again.
+    /// The newest queued version of each entry, so that repeated reads don't queue it again.
     versions: BTreeMap<(BucketId, Bytes), u64>,
     bytes: usize,
 }

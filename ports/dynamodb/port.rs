@@ -99,7 +99,7 @@ impl Port {
         reply
     }
 
-    /// Each name is a series of a metric, so it comes from the table of operations, and not from the client.
+    /// Counts a request. Unknown operations count as `other`, so that clients can't create metric series.
     fn count(&self, operation: &str, error: Option<&Error>) {
         let operation = OPERATIONS.iter().find(|known| known.name == operation).map_or("other", |known| known.name);
         let error = error.map_or("none", |error| error.name.as_str());

@@ -63,7 +63,7 @@ impl Pages {
     }
 }
 
-/// A further page follows keys that have given no item, and there may be many such keys.
+/// The limit of the next page. It grows, since a long run of keys may yield no item.
 fn grown(limit: u32) -> u32 {
     LIST_LIMIT_MAX.min(4 * limit)
 }

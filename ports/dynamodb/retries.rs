@@ -36,7 +36,7 @@ pub fn of_retried_write(error: &RequestError) -> RetryRule {
 
 /// For a change of the metadata that has a request id.
 pub fn of_command(error: &RequestError) -> RetryRule {
-    // Metadata that conflicts with the change has taken the revision of each earlier attempt.
+    // The conflicting metadata has taken the revision that each earlier attempt needed, so none can still commit.
     if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::FixRequest) {
         return (Idempotency::Deduplicated, Exception::Definite);
     }

@@ -140,7 +140,8 @@ pub fn expiry_of(schema: &TableSchema, item: &Item, now: WallTime) -> Option<u64
     (expires_ms > now.0.saturating_sub(EXPIRY_AGE_MAX_MS)).then_some(expires_ms)
 }
 
-/// `None` if the write is malformed, or is not for this key.
+/// Evaluates a write against the stored item, with the changes of its index entries. `None` if the write or the stored
+/// item is malformed, or the write is for another key.
 fn run(change: &PortWrite, schema: &TableSchema, stored: Option<&Sibling>, now: WallTime) -> Option<ItemChange> {
     let write = ItemWrite::decode(&change.body)?;
     if item_key(schema, write.key())? != change.key {

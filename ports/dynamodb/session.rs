@@ -53,7 +53,6 @@ impl<'a> Session<'a> {
         if (self.has_left)() { Err(cartwheel_actors::KeyError::ClientLeft.into()) } else { Ok(()) }
     }
 
-    /// Sends a read.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
         read(async || self.gateway.ask(&self.caller, message, DEFAULT_TIMEOUT).await).await
     }
@@ -66,7 +65,7 @@ impl<'a> Session<'a> {
         .await
     }
 
-    /// A page of a scan that lacks no key.
+    /// Reads a page of a scan, and retries while any of its partitions lacks a quorum.
     pub async fn scan(&self, scan: &Scan) -> Result<Scanned, RequestError> {
         read(async || {
             let page = self.gateway.ask(&self.caller, scan, DEFAULT_TIMEOUT).await?;
@@ -110,7 +109,7 @@ impl<'a> Session<'a> {
         Put { bucket: bucket.to_owned(), key, operation, request, options, issued: None, expiry: None }
     }
 
-    /// Returns the last reply to each request. No write is applied twice.
+    /// Sends the requests with retries, and returns the last reply to each. No write is applied twice.
     pub async fn send(&self, mut requests: Vec<KeyRequest>) -> Vec<Result<ClientReply, RequestError>> {
         let mut replies = Vec::with_capacity(requests.len());
         for some in requests.chunks_mut(REQUESTS_AT_ONCE) {
@@ -152,7 +151,8 @@ impl<'a> Session<'a> {
     }
 
     fn stamp(&self, request: &mut KeyRequest) {
-        // The SDK's retry may have overtaken a delayed write, and a later timestamp would hide that from a hot item.
+        // A write that gets a second timestamp is marked as a retry. The SDK's own retry may have overtaken it, and
+        // the later timestamp would hide that from a hot item.
         if let KeyRequest::Put(Put { issued: Some(_), operation: Operation::WriteItem { is_retry, .. }, .. }) = request
         {
             *is_retry = true;

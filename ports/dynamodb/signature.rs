@@ -15,7 +15,6 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// How far the date of a signature may be from the cluster time.
 const SKEW_MAX_MS: u64 = 15 * 60 * 1000;
 
-/// The longest header `Authorization`.
 const HEADER_LEN_MAX: usize = 2048;
 
 /// The fields of the header `Authorization`.
@@ -148,7 +147,7 @@ fn date_of(head: &Parts) -> Cow<'_, str> {
     date.into()
 }
 
-/// In milliseconds since 1970. The text of a header is ASCII.
+/// Parses `20270102T150405Z` to milliseconds since 1970. Header text is ASCII, so the slicing can't panic.
 fn time_of(date: &str) -> Option<u64> {
     if date.len() != 16 {
         return None;

@@ -16,10 +16,9 @@ use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
 use crate::errors::{not_found, translated, undecodable};
 use crate::session::{self, DEFAULT_TIMEOUT, Session};
 
-/// The most tries of a change that other changes keep overtaking.
+/// The most tries of a change that loses its compare-and-set to concurrent changes.
 const TRIES_MAX: usize = 16;
 
-/// `None` if the bucket is no table.
 pub fn table_of(bucket: &Bucket) -> Option<Table> {
     Some(Table { name: bucket.name.clone(), id: bucket.id.0, schema: Arc::clone(bucket.table.as_ref()?) })
 }
@@ -91,7 +90,7 @@ pub async fn revise(
 
 pub async fn delete(session: &Session<'_>, table: &Table, request: u64) -> Result<(), RequestError> {
     edit(session, table, BucketEdit::Delete, request).await?;
-    // That bucket goes with the last table.
+    // The bucket of the tags is deleted together with the last table.
     if session.gateway.ring().bucket(TABLES_BUCKET).is_err() {
         return Ok(());
     }
@@ -107,7 +106,7 @@ async fn edit(session: &Session<'_>, table: &Table, change: BucketEdit, request:
     Ok(())
 }
 
-/// Tags outlast a truncation, which changes a table's id.
+/// Uses the creation time rather than the table's id, so that the tags survive a truncation, which changes the id.
 fn tags_key(table: &Table) -> Bytes {
     format!("tags/{}/{}", table.name, table.schema.created_ms).into()
 }

@@ -37,7 +37,7 @@ const SIZES_AT_ONCE: usize = 50;
 
 type Writes<'a> = &'a [(&'a Table, ItemWrite)];
 
-/// The key of an item that was validated. The cluster refuses the empty key of any other.
+/// The key of an item. An invalid item gets the empty key, which the cluster refuses.
 pub fn key_of(table: &Table, item: &Item) -> Bytes {
     item_key(&table.schema, item).unwrap_or_default()
 }
@@ -75,7 +75,7 @@ fn parsed(table: &Table, reply: &[u8]) -> Result<(WriteOutcome, Option<EntryChan
     }
 }
 
-/// The request id of a transaction with a client token. Applications may take tokens from their users.
+/// The request id of a transaction with a client token. The hash is cryptographic: end users may choose the tokens.
 pub fn request_of_token(token: &str) -> RequestId {
     RequestId(digest(&SHA256, token.as_bytes()).as_ref().first_chunk().copied().unwrap_or_default())
 }
@@ -180,8 +180,8 @@ async fn decide(session: &Session<'_>, transact: Transact, digest: Option<u64>) 
     }
 }
 
-/// The outcome of each write of a cancelled transaction. The transaction record has only the `failed` item, and a
-/// contended transaction stops at that item, so a write without an outcome is tried on the present item.
+/// The outcome of each write of a cancelled transaction. A write that has none is evaluated against the current item:
+/// the transaction record names only the `failed` item, and a contended transaction stops at that item.
 async fn reasons(
     session: &Session<'_>,
     writes: Writes<'_>,
@@ -234,7 +234,7 @@ impl IndexUpdates {
         }
     }
 
-    /// A failure fails no write, since the indexer repairs it.
+    /// Writes the new entries and removes the stale ones. Errors are only logged: the indexer repairs the entries.
     async fn apply(self, session: &Session<'_>) {
         if self.0.is_empty() {
             return;

@@ -14,7 +14,6 @@ use crate::body::{self, JSON, Response, response, to_json};
 use crate::problem::Problem;
 use crate::shared::Shared;
 
-/// The longest JSON body.
 const JSON_LEN_MAX: usize = 64 * 1024;
 
 pub struct Call<'a> {
@@ -62,7 +61,6 @@ impl Call<'_> {
         self.json_within(JSON_LEN_MAX).await
     }
 
-    /// Like [`Self::json`], for a body of up to `len_max` bytes.
     pub async fn json_within<T: DeserializeOwned>(&mut self, len_max: usize) -> Result<T, Problem> {
         let media_type = self.header("content-type")?.and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(JSON)) {
@@ -96,7 +94,7 @@ impl Call<'_> {
         value: impl Serialize + Send + 'static,
     ) -> Result<Response, Problem> {
         let account = self.caller.account();
-        // Refuse before the work, which the long replies of other clients would wait for.
+        // Check for room for the base64 before encoding, which would delay the long replies of other clients.
         drop(account.reserve(values_len / 3 * 4)?);
         let json = self.shared.encoder.run(account, values_len, move || to_json(&value)).await?;
         Ok(response(status, JSON, body::hold(account, json)?))

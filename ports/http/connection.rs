@@ -36,6 +36,7 @@ const LINGER: Duration = Duration::from_millis(500);
 /// The longest head of a request: the longest context in base64, the longest key percent-encoded, and other headers.
 const HEAD_LEN_MAX: usize = 160 * 1024;
 
+/// Returns once the connection has sent no first request in time, or has been idle for `IDLE_TIMEOUT`.
 async fn timed_out(shared: &Shared, state: &ConnectionState) {
     loop {
         sleep(HANDSHAKE_TIMEOUT).await;

@@ -29,6 +29,7 @@ use crate::shared::Shared;
 const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
 
 impl Peer {
+    /// Logs in, or reuses the connection's last login if `Authorization` is unchanged and that login is still valid.
     async fn caller(&self, gateway: &Gateway, headers: &HeaderMap) -> Result<Caller, RequestError> {
         let header = headers.get(AUTHORIZATION);
         let is_valid = |(own, caller): &(Option<HeaderValue>, Caller)| {

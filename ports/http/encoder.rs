@@ -22,7 +22,7 @@ impl Encoder {
         Self { shards, thread }
     }
 
-    /// Runs `encode` for a body with `values_len` bytes of values; a short body on the caller's thread. Fails with
+    /// Runs `encode` on the encoder's thread, or inline if the body's `values_len` bytes of values are few. Fails with
     /// `Overloaded` if the node stops meanwhile.
     pub async fn run(
         &self,

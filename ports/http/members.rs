@@ -45,7 +45,7 @@ where
     let members = call.ask(&Cluster {}).await?.members;
     let survey = {
         let mut surveys = call.shared.surveys.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A survey that has ended has old replies.
+        // Drop the finished surveys, whose replies are stale.
         surveys.retain(|_, survey| survey.clone().now_or_never().is_none());
         surveys.entry(M::KIND).or_insert_with(|| begin(call, members, message)).clone()
     };

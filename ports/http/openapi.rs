@@ -156,7 +156,7 @@ fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
     in_path.chain(query).chain(headers).collect()
 }
 
-/// A query parameter is left out, and is never null.
+/// Removes `null` and the default from the schema of a query parameter, which can be absent but never null.
 fn without_null(mut schema: Value) -> Value {
     if let Some(Value::Array(types)) = schema.get_mut("type") {
         types.retain(|name| name != "null");

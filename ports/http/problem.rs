@@ -54,7 +54,7 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
     }
 
-    /// Adds what to do to the detail, if this is a [`Self::bad_request`].
+    /// Appends the hint to the detail, if this is a [`Self::bad_request`].
     pub fn with_hint(mut self, hint: &str) -> Self {
         if self.title == "BadRequest" {
             self.detail = format!("{}; {hint}", self.detail);
@@ -70,7 +70,6 @@ impl Problem {
         &self.detail
     }
 
-    /// Whether a write with this error may have been applied.
     pub fn is_in_doubt(&self) -> bool {
         self.kind == ErrorKind::OutcomeUnknown
     }

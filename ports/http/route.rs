@@ -113,7 +113,7 @@ impl Route {
         self.responds(200, "Success.", Content::json::<T>())
     }
 
-    /// The bucket and key of a path of this route, still percent-encoded.
+    /// The path's bucket and key, still percent-encoded and empty if absent; `None` if the path doesn't match.
     pub fn parameters<'a>(&self, path: &'a str) -> Option<(&'a str, &'a str)> {
         let (bucket, pattern, rest) = match self.around_bucket {
             Some((before, after)) => {

@@ -201,6 +201,7 @@ async fn accept(
     };
     let _closed = acceptor.run(listener, stopped, serve).await;
     let _ = shared.closed.set(());
+    // Each open connection holds a reference.
     while Arc::strong_count(&shared) > 1 {
         tokio::time::sleep(CLOSE_POLL).await;
     }

@@ -12,7 +12,6 @@ const NEVER: &str = "never";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ttl(pub u64);
 
-/// A text that is not a time to live.
 #[derive(Debug, thiserror::Error)]
 #[error("a time to live is `never`, or at least 1ms with its unit, such as 90s, 30m, 12h or 7d")]
 pub struct BadTtl;

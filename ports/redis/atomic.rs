@@ -52,6 +52,7 @@ impl Database<'_> {
                 Err(_) if queues.lock().withdraw(|member| Arc::ptr_eq(&member.batch, batch)) => {
                     return Err(Failure::from(errors::CONTENDED).into());
                 }
+                // A leader has taken the transaction already, so only its ending tells whether it was applied.
                 Err(_) => told.await,
             };
             (leader, origin) = match turn.map_err(|_| Failure::from(errors::LEADER_LOST))? {
@@ -67,6 +68,7 @@ impl Database<'_> {
         Moment::default().after(instant - self.shared.started)
     }
 
+    /// Drives a group until it is done, and sends each member's connection its ending.
     async fn lead(mut self, mut group: GroupCommit<Connection, Leader>) {
         group.last_try = group.queue.last_try;
         let mut resumed = Instant::now();
@@ -99,7 +101,7 @@ impl Database<'_> {
         }
     }
 
-    /// `None` if the group is done.
+    /// Performs one step of a group; `None` for `Step::Done`.
     async fn take_step(&self, step: Step) -> Option<StepOutcome> {
         Some(match step {
             Step::Run { batch, keys, admission } => self.run_member(batch, keys, admission).await,
@@ -127,7 +129,7 @@ impl Database<'_> {
                 let mut keys = keys.clone();
                 match batch.run(&mut keys, interpreter, budget) {
                     Ok(replies) => Ok((keys, replies)),
-                    // A script may loop only because it has taken a key for missing.
+                    // The script may have hit its limit only because an unread key looked missing: read and run again.
                     Err(_) if !keys.is_complete() => Ok((keys, Vec::new())),
                     Err(limit) => Err(limit),
                 }
@@ -136,6 +138,7 @@ impl Database<'_> {
         StepOutcome::Run(outcome, admission)
     }
 
+    /// Reads the keys at one instant. Also returns the request id of the locks, if an `update` has locked the keys.
     async fn read(
         &self,
         keys: Vec<Bytes>,

@@ -134,7 +134,7 @@ impl<'a> Database<'a> {
         Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed }
     }
 
-    /// Has `health` name a collection of `len` bytes, which is near its limit.
+    /// Records for `cartwheel health` that a collection of `len` bytes is near its limit.
     pub fn note_large_collection(&self, key: &[u8], len: usize) {
         if let Some(number) = self.bucket.redis_database {
             let limit = self.environment().collection_len_max();
@@ -148,7 +148,6 @@ impl<'a> Database<'a> {
         }
     }
 
-    /// The time until the deadline of the batch.
     pub fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }

@@ -13,7 +13,7 @@ pub fn commands(subcommand: &str, arguments: &[Bytes]) -> Option<Reply> {
         ("count", []) => Reply::count(table::all().count()),
         ("list", []) => Reply::Array(table::all().map(|command| Reply::text(command.name)).collect()),
         ("info", []) => Reply::Array(table::all().map(description).collect()),
-        // The limit keeps the reply smaller than a few commands.
+        // The limit bounds the size of the reply.
         ("info", names) if names.len() <= 1024 => {
             Reply::Array(names.iter().map(|name| table::find(name).map_or(Reply::Nil, description)).collect())
         }

@@ -137,6 +137,7 @@ impl Database<'_> {
         for reply in (Self { has_token: true, ..self.clone() }).run(calls, None).await {
             match reply {
                 Reply::Error(failure) => return Err(failure),
+                // `PTTL` gives -1 for a key without an expiry, and -2 for a listed key that no longer exists.
                 Reply::Integer(-1) => sampled += 1,
                 Reply::Integer(left @ 0..) => {
                     sampled += 1;

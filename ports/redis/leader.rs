@@ -1,4 +1,4 @@
-//! The lead of one of the commit queues, which all connections of a node share.
+//! The leadership of a commit queue. All connections of a node share the queues.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use tokio::sync::oneshot;
 pub type Connection = oneshot::Sender<Turn>;
 pub type Queues = Locked<CommitQueues<Member<Connection>>>;
 
-/// What the connection of a member is told.
 pub enum Turn {
     Ended(Ending),
     Lead(Leader),

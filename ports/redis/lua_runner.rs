@@ -49,7 +49,7 @@ impl LuaRunner {
         Arc::clone(users.entry(user.clone()).or_insert_with(|| Arc::new(Semaphore::new(1))))
     }
 
-    /// Does `work` within the limits of a shard, or else again with the script worker.
+    /// Runs `work` inline within the limits of a shard. If it exceeds them, runs it again with the script worker.
     pub async fn run<T: Send + 'static>(
         &self,
         user: &Principal,

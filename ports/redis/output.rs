@@ -22,7 +22,6 @@ impl Output {
         self.queued_len + self.last.len()
     }
 
-    /// The next bytes to write.
     pub fn front(&self) -> &[u8] {
         self.queued.front().map_or(&self.last, |bytes| bytes)
     }

@@ -25,7 +25,7 @@ pub struct CachedScript {
 }
 
 impl CachedScript {
-    /// The reach for a new call. A declined script is retried.
+    /// The reach for a new call. `Declined` is reset to `Unknown`, so a proposer gets to try the script again.
     pub fn begin_call(&self) -> Reach {
         let mut reach = self.reach.lock();
         if *reach == Reach::Declined {

@@ -42,6 +42,7 @@ fn tokens_of(mut text: &str) -> Vec<&str> {
     tokens
 }
 
+/// The variables that are only ever assigned an element of `KEYS`.
 fn aliases_in<'a>(tokens: &[&'a str]) -> BTreeSet<&'a str> {
     let mut aliases = BTreeSet::new();
     let mut others = BTreeSet::new();
@@ -59,7 +60,7 @@ fn aliases_in<'a>(tokens: &[&'a str]) -> BTreeSet<&'a str> {
     &aliases - &others
 }
 
-/// `call` has the tokens after `redis.call`.
+/// Whether the command, in the tokens after `redis.call`, has no key, or only one from `KEYS` or an alias.
 fn has_declared_key(call: &[&str], aliases: &BTreeSet<&str>) -> bool {
     let ["(", "'" | "\"", command, "'" | "\"", arguments @ ..] = call else {
         return false;

@@ -51,7 +51,6 @@ fn uses_key(sha: &str) -> Bytes {
     format!("used/{}", sha.get(..1).unwrap_or_default()).into()
 }
 
-/// The call that records a use of a loaded script.
 fn use_of(shared: &Shared, sha: &str) -> Result<(Bytes, Call), Failure> {
     let now = shared.gateway.time().0.to_string();
     Ok((uses_key(sha), Call::new("zadd", vec![now.into(), sha.to_owned().into()])?))
@@ -75,6 +74,7 @@ pub async fn fetch(shared: &Shared, sha: &str) -> Option<(Bytes, Kind)> {
     None
 }
 
+/// Stores a script unless it is there. A full hash first evicts its oldest-used loaded scripts, or all evaluated ones.
 pub async fn store(shared: &Shared, sha: &str, text: &Bytes, kind: Kind) -> Result<(), Failure> {
     let known = shared.gateway.ring().bucket(SCRIPTS_BUCKET).cloned();
     let bucket = match known {
@@ -171,7 +171,7 @@ pub async fn record_uses(shared: &Shared) -> Infallible {
         }
         let replies = open(shared, &node, bucket).run(calls, None).await;
         for ((sha, text), replies) in used.iter().zip(replies.chunks(2)) {
-            // `SCRIPT FLUSH` empties the cache.
+            // Missing from the store but still cached means evicted: `SCRIPT FLUSH` would have emptied the cache too.
             if replies[0] == Reply::Integer(0)
                 && shared.cached_script(sha).is_some()
                 && let Err(Failure(error)) = store(shared, sha, text, Kind::Loaded).await

@@ -85,7 +85,7 @@ impl ScriptWorker {
         }
     }
 
-    /// Any failure kills the worker.
+    /// Sends a request to the idle worker, or to a new one, and waits for the response. Any failure kills the worker.
     fn exchange(&self, request: &Request<&Keys>, timeout: Duration) -> io::Result<Response> {
         let mut idle = self.idle.lock().take();
         if let Some(process) = &mut idle

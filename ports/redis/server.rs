@@ -72,7 +72,6 @@ impl RespServer {
             next_id: 1.into(),
             closed: Default::default(),
         });
-        // New connections are assigned to the threads of the shards in round-robin order.
         let mut shard_numbers = (0..gateway.shards()).cycle();
         let address = listener.address();
         let (stop, stopped) = oneshot::channel();
@@ -89,7 +88,6 @@ impl RespServer {
                 never = large_collections::follow(&shared) => match never {},
                 never = crate::script_store::record_uses(&shared) => match never {},
             };
-            // The listener has stopped: tell the open connections to close.
             let _ = shared.closed.set(());
             // Wait until all connections have closed: each open connection holds a reference to `shared`.
             while Arc::strong_count(&shared) > 1 {

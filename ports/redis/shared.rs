@@ -30,7 +30,6 @@ pub struct Shared {
     pub script_cache: Locked<ScriptCache>,
     pub stats: Locked<Stats>,
     pub database_sizes: Locked<DatabaseSizes>,
-    /// The open connections, by their ids.
     pub clients: Locked<BTreeMap<u64, Arc<Client>>>,
     /// The `CLIENT ID` of the next connection.
     pub next_id: AtomicU64,
@@ -48,7 +47,6 @@ pub struct DatabaseSizes {
 #[derive(Clone, Copy)]
 pub struct DatabaseSize {
     pub keys: u64,
-    /// The keys that have an expiry.
     pub expiring: u64,
     pub mean_ttl_ms: u64,
 }

@@ -126,11 +126,11 @@ pub fn find(name: &[u8]) -> Option<Command> {
     Some(Command { index, ..row(command.name, with_key, &[InTransaction], Key(command)) })
 }
 
-/// Each command once.
+/// All commands that clients can call, without duplicates.
 pub fn all() -> impl Iterator<Item = Command> {
     let names = KEYS_COMMANDS.iter().map(|command| command.name).chain(COMMANDS.iter().map(|command| command.name));
     let names = names.chain(KEY_COMMANDS.iter().map(|command| command.name));
-    // The call of `DEL` on one key has the name of the command on several, and so another index.
+    // Names such as `del` are in two tables: keep only the row that `find` returns.
     names.enumerate().filter_map(|(index, name)| find(name.as_bytes()).filter(|command| command.index == index))
 }
 

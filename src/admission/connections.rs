@@ -59,7 +59,6 @@ pub struct Admitted<C> {
     pub replaced: Option<C>,
 }
 
-/// The connections of one listener.
 #[derive(Debug)]
 pub struct Connections<C> {
     limits: ConnectionLimits,
@@ -136,7 +135,6 @@ impl<C: Connection> Connections<C> {
         overdue.into_iter().take(surplus).filter_map(|(_, id)| self.remove(id)).collect()
     }
 
-    /// The number of connections of an address.
     pub fn of(&self, address: ClientAddress) -> usize {
         self.queues.get(&address).map_or(0, BTreeSet::len)
     }
@@ -184,6 +182,7 @@ impl<C: Connection> Connections<C> {
                 continue;
             }
             queue.insert(entry.rank);
+            // The rank was up to date, so this connection really is first.
             if entry.rank <= known {
                 break Some(entry.rank);
             }

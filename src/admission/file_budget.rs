@@ -14,7 +14,6 @@ pub struct FileNeeds {
     pub shards: u16,
 }
 
-/// The division of the open-file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileBudget {
     /// File descriptors for client and HTTP connections: the configured number, or fewer.
@@ -30,7 +29,6 @@ pub struct FileBudget {
 pub struct TooFewFiles {
     /// The lowest sufficient limit.
     pub needed: u64,
-    /// The limit of the process.
     pub limit: u64,
 }
 

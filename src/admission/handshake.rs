@@ -29,13 +29,11 @@ impl ListenerKind {
     }
 }
 
-/// The handshake validation of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct HandshakeCheck<'a> {
     pub node: NodeId,
     pub cluster: ClusterId,
     pub layout: &'a Layout,
-    /// The members that this node knows.
     pub members: &'a MemberList,
     /// The settings that all nodes must share.
     pub settings: &'a FixedSettings,
@@ -50,7 +48,6 @@ pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool 
     (is_removed || layout.lineage().has_lost(node)) && !failpoints::is_planted(PlantedBug::AdmitForceRemovedNode)
 }
 
-/// Decodes the first frame of a connection.
 pub fn read_hello(first: &Frame) -> Result<Hello, RequestError> {
     if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
         return Err(RequestError::HelloExpected);
@@ -63,7 +60,7 @@ impl HandshakeCheck<'_> {
     pub fn check(&self, first: &Frame, listener_kind: ListenerKind) -> Result<(PeerKind, u16), RequestError> {
         let hello = read_hello(first)?;
         let (offered, mut supported) = (hello.versions, self.versions);
-        // A client at the wrong port needs no upgrade.
+        // Nodes must speak the active cluster version. A client at this port is told of the wrong port instead.
         if listener_kind == ListenerKind::Bridge && matches!(hello.peer_kind, PeerKind::Node { .. }) {
             supported.min = supported.min.max(self.layout.state().epoch.metadata.version);
         }
@@ -104,7 +101,7 @@ impl HandshakeCheck<'_> {
         }
     }
 
-    /// Any node with the cluster's id may join, so an unknown node is admitted.
+    /// Refuses this node's own id, and force-removed nodes. An unknown node is admitted, since it may want to join.
     fn check_node(&self, peer: NodeId) -> Result<(), RequestError> {
         if peer == self.node {
             return Err(self.refuses(format!("{peer} is its own id")));
@@ -151,7 +148,6 @@ fn check_lengths(hello: &Hello) -> Result<(), RequestError> {
     }
 }
 
-/// The length of a cluster id in bytes.
 const CLUSTER_LEN: usize = 16;
 
 // Detection of duplicate nodes: two live processes with one node id (the same configuration with an empty or a copied

@@ -35,7 +35,8 @@ impl Protocol {
         }
     }
 
-    /// The last bytes for a connection to this protocol's port, if its `first` bytes belong to another protocol.
+    /// The error to send before closing, in the client's protocol, if its `first` bytes are not of this port's
+    /// protocol.
     pub fn refusal_of(self, first: &[u8]) -> Option<Bytes> {
         let spoken = Self::of(first).filter(|spoken| *spoken != self)?;
         let (served, _) = self.names();

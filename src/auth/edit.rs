@@ -136,7 +136,7 @@ impl HashedChange {
             (UserEdit::Add { grants, .. }, None) => {
                 users.insert(name.clone(), User::new(self.hash.clone(), since, roles(grants)));
             }
-            // The salt makes a hash unique to its request.
+            // A retry of the same request, since the salt makes each request's hash unique.
             (UserEdit::Add { grants, .. }, Some(user)) if user.password == self.hash && user.roles == roles(grants) => {
             }
             (UserEdit::Add { .. }, Some(_)) => return Err(bad(format!("{name} exists already"))),
@@ -224,6 +224,7 @@ fn check_revocation(name: &str, user: &User, bucket: &str) -> Result<(), Request
     Err(bad(format!("{name} has no role on just that bucket, but on [{}]", buckets.join(", "))))
 }
 
+/// The error for a grant or a revocation that the user's role on all buckets would make ineffective.
 fn covered(name: &str) -> RequestError {
     bad(format!("{name} would keep the access by a role on all buckets: revoke all roles, and grant them by bucket"))
 }

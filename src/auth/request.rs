@@ -15,13 +15,13 @@ use crate::message::{Access, Kind, Message, decode};
 /// The most characters of a command in the audit log: enough for a user with the most grants.
 const AUDITED_LEN_MAX: usize = 8192;
 
-/// The bucket that a request off the hot path names. A kind that is missing here needs its role on all buckets.
+/// The bucket on which a request off the hot path needs its role; `None` if it needs the role on all buckets.
 pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError> {
     let bucket = match kind {
         List::KIND => decode(kind, body).map(|List { bucket, .. }| bucket),
         Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
         Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
-        // The numbers of Redis databases belong to the cluster: with one, a bucket would get the writes of other clients.
+        // Setting a Redis database number needs the role on all buckets: the bucket would get other clients' writes.
         BucketCreate::KIND => match decode(kind, body) {
             Ok(BucketCreate { bucket, .. }) if bucket.redis_database.is_some() => return Ok(None),
             decoded => decoded.map(|create| create.bucket.name),
@@ -40,7 +40,8 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
     bucket.map(Some).map_err(RequestError::malformed)
 }
 
-/// Refuses a client's write of a key in a bucket of the nodes, whatever the client's roles. Nothing would repair the bucket.
+/// Refuses a client's put or delete in an internal bucket, whatever the client's roles. Nothing would repair the
+/// bucket.
 #[inline]
 pub fn check_not_of_nodes(kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
     match bucket {
@@ -62,7 +63,7 @@ pub struct Audited {
     pub arguments: String,
 }
 
-/// `None` for a transaction, and for a read other than the export of the password hashes.
+/// The audit log entry of a request; `None` for a transaction, and for any read but the export of the password hashes.
 pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
     if kind == Transact::KIND {
         return None;
@@ -82,7 +83,7 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
     Some(Audited { command: entry.name, arguments: arguments.unwrap_or_else(|| "{}".to_owned()) })
 }
 
-/// The policies of many buckets would push the users off the line.
+/// Summarizes a restore. Buckets are only counted, since their policies would push the users off the line.
 fn shown_restore(body: &[u8]) -> Option<String> {
     let RestoreBegin { backup, buckets, users, .. } = decode(RestoreBegin::KIND, body).ok()?;
     let cut = |text: &str, len| String::from_iter(text.chars().take(len));

@@ -21,7 +21,6 @@ pub struct User {
     pub old_password: Option<(PasswordHash, u32)>,
     /// Roles by the name of the bucket, or by `*`.
     pub roles: BTreeMap<String, Role>,
-    /// The ids of the user's access keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub access_keys: Vec<String>,
 }
@@ -47,7 +46,6 @@ impl User {
     }
 }
 
-/// Users by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Users(pub(super) BTreeMap<String, User>);
@@ -80,7 +78,7 @@ impl Users {
         self.0.iter().map(describe).collect()
     }
 
-    /// The name and the user who have an access key.
+    /// The user who owns an access key, with that user's name.
     pub fn with_access_key(&self, id: &str) -> Option<(&String, &User)> {
         self.0.iter().find(|(_, user)| user.access_keys.iter().any(|key| key == id))
     }
@@ -109,9 +107,9 @@ impl Users {
             Principal::Node(_) => None,
             Principal::User { name, since } => Some(self.logged_in(name, *since)?),
         };
-        // An extension can read and write every bucket.
+        // A kind outside the message table needs `Write`, since an extension can read and write every bucket.
         let role = match kind.entry().map_or(Permission::Write, |entry| entry.permission) {
-            // The handler authorizes each item.
+            // For `OfItems`, the handler authorizes each item.
             Permission::Open | Permission::Monitor | Permission::OfItems => return Ok(()),
             Permission::Join if user.is_none() => return Ok(()),
             Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),
@@ -132,6 +130,7 @@ impl Users {
         })
     }
 
+    /// The user of a login made with the credentials of revision `since`. Fails if the user or that password is gone.
     fn logged_in(&self, name: &str, since: u32) -> Result<&User, RequestError> {
         let user = self
             .get(name)

@@ -58,7 +58,7 @@ impl ExpiryScan {
         self.lacks_proposers = timed_out > registers / 2;
     }
 
-    /// Notes that the entries before `next` were read, among them this range with registers.
+    /// Notes that the entries before `next` were read. `registers` is the part of them to retry, if it has registers.
     pub fn advance(&mut self, next: Bytes, registers: Option<ExpiryEntries>) {
         self.unread.start = next;
         let has_room = self.retries.len() < RETRIES_MAX;

@@ -56,6 +56,7 @@ impl Job {
         self.idle_for(now) < IDLE_AFTER && self.throttle.is_under_load()
     }
 
+    /// The time that the leaky bucket needs to drain at `limit` bytes per second; zero without a limit.
     fn time_to_pay(&self, limit: Option<NonZeroU64>) -> Duration {
         let micros = limit.map_or(0, |limit| self.debt.saturating_mul(1_000_000) / limit);
         Duration::from_micros(micros)
@@ -67,7 +68,7 @@ impl Job {
         }
     }
 
-    /// `local` counts the client requests of this node since its start.
+    /// Updates the delay, the rate limit and the progress. `local` counts this node's client requests since its start.
     pub(super) fn end_step(
         &mut self,
         step: &StepReport,

@@ -52,8 +52,8 @@ pub struct StepReport {
     pub bytes: u64,
     /// The client requests of the peer since the last step.
     pub remote: ClientLoad,
-    /// The longest delay before the next step, as a multiple of the step's duration. Beside fast client requests the
-    /// multiple falls to one.
+    /// The longest delay before the next step, as a multiple of the step's duration. While client requests are fast,
+    /// the multiple falls to one.
     pub delay_factor: u32,
 }
 
@@ -140,6 +140,8 @@ impl Throttle {
         self.steps.is_multiple_of(STEPS_PER_PROBE)
     }
 
+    /// Updates the fixed cost after a probe. After any other step, shrinks the step size if the step took over twice
+    /// the fixed cost, and otherwise grows it.
     fn resize(&mut self, took: Duration, records: u64) {
         match (self.is_probe(), self.fixed) {
             (true, None) => self.fixed = Some(took),

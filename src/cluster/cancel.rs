@@ -28,7 +28,7 @@ use crate::ring::Ring;
 pub struct ChangeVote {
     /// The epoch that the change leads to.
     pub epoch: u64,
-    /// True if the node votes to cancel the change, false if the node votes to confirm the change.
+    /// False for a vote to confirm the change.
     pub cancels: bool,
 }
 
@@ -44,7 +44,8 @@ impl ChangeVote {
         decode_stored(bytes)
     }
 
-    /// Whether a node that has cast this vote, and has the view `own`, may cast `wanted`. A node may repeat its vote.
+    /// Whether a node with this last vote and the view `own` may cast `wanted`: either as a repeat, or as its first
+    /// vote on a later change that is not past `Copying`.
     pub fn allows(self, wanted: Self, own: View) -> bool {
         let (epoch, phase) = (wanted.epoch, Phase::Copying);
         self == wanted || self.epoch < epoch && own <= View { epoch, phase }
@@ -72,9 +73,7 @@ pub enum CancelError {
         "{cancelled} of the {voters} old members have cancelled, and {silent} did not reply, but a majority must: start these members or force-remove them with `cluster remove`, then cancel again"
     )]
     TooFew {
-        /// The members that have voted to cancel.
         cancelled: usize,
-        /// The members that did not reply.
         silent: usize,
         /// The old members that are not removed.
         voters: usize,

@@ -66,8 +66,8 @@ impl Ring {
         Ok(())
     }
 
-    /// The former database number that `next` gives to a bucket. Every node must have saved this ring's layout before
-    /// `next` is proposed.
+    /// The database number that an earlier bucket has given up, and `next` assigns again. Every node must have saved
+    /// this ring's layout before `next` is proposed.
     pub fn reused_database(&self, next: &Epoch) -> Option<u8> {
         let former = &self.layout.state().epoch.metadata.former_databases;
         former.difference(&next.metadata.former_databases).next().copied()
@@ -75,7 +75,7 @@ impl Ring {
 }
 
 impl Metadata {
-    /// Notes that the database number of one bucket changes.
+    /// Updates `former_databases` for a bucket whose database number changes from `before` to `after`.
     pub(super) fn renumber(&mut self, before: Option<u8>, after: Option<u8>) {
         self.former_databases.extend(before);
         if let Some(number) = after {

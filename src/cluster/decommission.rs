@@ -37,9 +37,10 @@ impl Ring {
         is_empty && view.phase == Phase::Stable && self.layout.member(node).is_none()
     }
 
-    /// Whether a node may stop permanently: the node is drained, and a majority of the members gossip its current
-    /// entry. That majority then has the drain report, which tombstone GC needs, and has no join command for the node.
-    /// The `refusing` members, which refuse the node's links as those of a node that has left, know as much.
+    /// Whether a decommissioned node may stop permanently: a majority of the members has its drain report, which
+    /// tombstone GC needs, and has no join command for it. A member counts if the node is drained and the member's
+    /// gossip digest has the node's current entry, or if it is one of the `refusing` members, which refuse the node as
+    /// one that has left.
     pub fn may_end(&self, node: NodeId, list: &MemberList, digests: &[Vec<MemberVersions>], refusing: usize) -> bool {
         let is_same = |known: &&MemberVersions| list.get(node).is_some_and(|own| known.are_of(own));
         let informed = digests.iter().flatten().filter(is_same).count();

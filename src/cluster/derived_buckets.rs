@@ -58,7 +58,7 @@ fn needed_buckets(metadata: &Metadata) -> BTreeMap<String, Bucket> {
         keyspaces.insert(shared.keyspace());
         needed.push(shared);
     }
-    // A transaction record may decide the intents of any keyspace of a lower rank, after its own keyspace is unused.
+    // Keep the transaction records of an unused keyspace while they may decide intents in a keyspace of a lower rank.
     let lowest_rank = keyspaces.iter().map(|keyspace| Plan::record_rank(*keyspace)).min();
     for bucket in metadata.buckets.iter().filter(|bucket| bucket.holds_transactions()) {
         if lowest_rank.is_some_and(|lowest| lowest <= Plan::record_rank(bucket.keyspace())) {

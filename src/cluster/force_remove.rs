@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 /// Why the cluster can't force-remove the named members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SurvivorsError {
-    /// The named node is not a member.
     #[error("{node} is not a member of the layout: name members only")]
     NoMember { node: NodeId },
     /// Too few survivors can vote, because members other than the named members are down.
@@ -24,7 +23,6 @@ pub enum SurvivorsError {
     OthersDown {
         /// The members that don't reply, and that the operator has not named as lost.
         down: Vec<NodeId>,
-        /// The number of members that reply.
         up: usize,
         members: usize,
     },
@@ -37,7 +35,6 @@ pub enum SurvivorsError {
         left: usize,
         members: usize,
     },
-    /// No member would remain.
     #[error("no member would be left: name only the lost members, or `cluster join` their replacements")]
     NobodyLeft,
     /// A layout change is still open.
@@ -72,6 +69,7 @@ impl Ring {
         Ok(self.successor(&list, lineage)?)
     }
 
+    /// Checks that the `lost` nodes are members, that a forced commit is needed, and that enough survivors are up.
     fn check_lost(&self, lost: &[NodeId], down: &[NodeId], list: &MemberList) -> Result<(), SurvivorsError> {
         let members = self.layout.members();
         let is_member = |node: &NodeId| self.layout.member(*node).is_some();
@@ -83,6 +81,7 @@ impl Ring {
         let up = left.saturating_sub(down.len());
         match left {
             0 if list.active().next().is_none() => Err(SurvivorsError::NobodyLeft),
+            // No member survives, but new nodes are waiting to join.
             0 => Ok(()),
             // A decision needs either all survivors or a majority of all members, and too few nodes are up for both.
             _ if !down.is_empty() && up <= members / 2 => {

@@ -11,13 +11,13 @@ use crate::ring::Ring;
 use crate::store::SliceId;
 
 impl Ring {
-    /// The members that have left preference lists, and have not reported since that they have none of their records.
+    /// The members that have left preference lists, and have not yet reported that they hold no records of those lists.
     pub fn former_holders<'a>(&'a self, list: &'a MemberList) -> impl Iterator<Item = &'a FormerHolder> {
         let epoch = &self.layout.state().epoch;
         epoch.former_holders.iter().filter(|former| {
             let published = list.get(former.node).and_then(|member| member.published.as_ref());
             let released = published.and_then(|own| own.profile.released_epoch);
-            // In a later epoch than this node knows, the member may be in the list again, and keep its records.
+            // Ignore a release from an epoch that this node lacks: the member may have rejoined the list in that epoch.
             !released.is_some_and(|released| (former.since..=epoch.number).contains(&released))
                 && !failpoints::is_planted(PlantedBug::ForgetFormerHolders)
         })
@@ -50,7 +50,7 @@ impl Ring {
             return members.chain(decommissioned).filter(|peer| *peer != node).collect();
         }
         let holders = BTreeSet::from_iter(self.holders_beside(node, list).into_values().flatten());
-        // A node without slices needs a member too, which tells it that it has nothing to rebuild.
+        // A node without slices uses its neighbours, since only a peer can tell it that it has nothing to rebuild.
         Vec::from_iter(if holders.is_empty() { self.neighbours(node, list) } else { holders })
     }
 
@@ -64,8 +64,8 @@ impl Ring {
         neighbours(node, &members, &others)
     }
 
-    /// Whether a node may store a record that a peer has sent in the view `sent_in`. A node that has left a preference
-    /// list must stay without its records, but a peer with a newer view may know that the node has entered the list.
+    /// Whether `node` may store a record of the preference list `nodes`, sent in the view `sent_in`. In a large
+    /// cluster, a node outside the list must not, unless the sender's view is newer and may have the node in the list.
     pub fn may_hold(&self, node: NodeId, nodes: &[NodeId], sent_in: View) -> bool {
         let is_bounded = self.layout.is_large() || self.layout.state().former.as_ref().is_some_and(Epoch::is_large);
         !is_bounded || nodes.contains(&node) || sent_in > self.layout.view()

@@ -15,20 +15,19 @@ use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::FeedTime;
 
-/// The least rise of the round floor. It is above the rounds since the last rise, if the clock has not passed that yet.
+/// The least rise of the round floor. It exceeds the rounds used since the last rise, even if the clock is still
+/// behind.
 const ROUND_FLOOR_STEP_MS: u64 = 50;
 
 /// The action that is needed to create a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewBucket {
-    /// No action is needed, since the bucket exists.
     Exists(Bucket),
     /// Paxos has to choose this layout, which contains the bucket.
     Next(Box<Epoch>),
 }
 
 impl NewBucket {
-    /// The layout to propose, if any.
     pub fn into_epoch(self) -> Option<Epoch> {
         match self {
             Self::Exists(_) => None,
@@ -55,7 +54,8 @@ pub fn newer_metadata_may_allow(bucket: &Bucket, refusal: &RequestError) -> bool
 }
 
 impl Ring {
-    /// The layout that applies a command once: `next` with the command's id, or `None` if the metadata has that id.
+    /// Deduplicates a command: returns `next()` with the command's id recorded, or `None` if there is nothing to
+    /// propose.
     ///
     /// A retry that finds nothing to change records its id too, or its first attempt could undo a later command.
     pub fn with_command(
@@ -69,6 +69,7 @@ impl Ring {
         let next = next()?.or_else(|| is_repeated.then(|| self.layout.state().epoch.revised(|_| {})));
         Ok(next.map(|mut next| {
             let commands = &mut next.metadata.commands;
+            // Drop the oldest ids to make room for one more.
             commands.drain(..(commands.len() + 1).saturating_sub(COMMAND_IDS_MAX));
             commands.push(request);
             next
@@ -79,7 +80,7 @@ impl Ring {
         self.layout.state().epoch.metadata.commands.contains(&request)
     }
 
-    /// The layout with a new bucket, whose id is minted here.
+    /// Validates a new bucket, and returns the layout that adds it under a fresh id, unless the same bucket exists.
     pub fn with_bucket(&self, mut bucket: Bucket, entropy: &mut dyn Entropy) -> Result<NewBucket, RequestError> {
         if let Ok(known) = self.bucket(&bucket.name) {
             return if known.is_policy_of(&bucket) {
@@ -113,7 +114,7 @@ impl Ring {
         Ok(NewBucket::Next(Box::new(next)))
     }
 
-    /// The buckets that come and go with other buckets don't count.
+    /// Fails if the cluster has `BUCKETS_MAX` buckets. Derived buckets don't count.
     pub(super) fn check_room_for_a_bucket(&self) -> Result<(), RequestError> {
         if self.buckets().filter(|bucket| !bucket.is_derived()).count() >= BUCKETS_MAX {
             return Err(RequestError::BadBucket { cause: format!("limit of {BUCKETS_MAX} buckets reached") });
@@ -175,7 +176,7 @@ impl Ring {
                 Err(RequestError::UnknownBucket { name: name.chars().take(BUCKET_NAME_LEN_MAX).collect() })
             };
         };
-        // An intent without its transaction record is discarded.
+        // Clients must not edit this bucket: an intent whose transaction record is missing would be discarded.
         if bucket.holds_transactions() && change != BucketEdit::RaiseVersions {
             return Err(bad(format!(
                 "the nodes keep their transaction records in {name}, and delete it with the last linearizable bucket"
@@ -195,6 +196,7 @@ impl Ring {
             BucketEdit::Delete => None,
             BucketEdit::RaiseVersions if bucket.is_linearizable() => {
                 return Ok(Some(
+                    // Any rise makes `with_round_floor` raise the floor above all rounds so far.
                     epoch.revised(|metadata| metadata.round_floor_ms = metadata.round_floor_ms.saturating_add(1)),
                 ));
             }
@@ -252,7 +254,7 @@ impl Ring {
         Ok(next)
     }
 
-    /// An id that no bucket has or had, with the bit that the fewest buckets have.
+    /// A random id that no bucket has or had. Its `BucketId::bit` is the one that the fewest buckets use.
     pub(super) fn fresh_id(&self, bucket: &Bucket, entropy: &mut dyn Entropy) -> BucketId {
         if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::ReuseDeletedBucketId)) {
             return id;
@@ -274,7 +276,8 @@ impl Ring {
     }
 }
 
-/// Notes what a change of a bucket means for the cursors of its feed. `next` is `None` for a deletion.
+/// Updates the `FeedState` of an edited bucket: a new nonce if its feed is turned on, and `kept_from` if its retention
+/// grows. `next` is `None` for a deletion.
 fn revise_feed(
     metadata: &mut Metadata,
     bucket: &Bucket,

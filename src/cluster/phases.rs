@@ -17,7 +17,6 @@ use crate::time::Moment;
 /// The progress and liveness of the nodes, as one node sees them.
 #[derive(Clone, Debug, Default)]
 pub struct Reports {
-    /// The progress that each node has published.
     pub progress: BTreeMap<NodeId, LayoutProgress>,
     /// The nodes that the failure detector considers down.
     pub away: BTreeSet<NodeId>,
@@ -26,7 +25,6 @@ pub struct Reports {
 }
 
 impl Reports {
-    /// The reports in the current gossip state.
     pub fn of(gossip: &Gossip, now: Moment) -> Self {
         let mut reports = Self::default();
         for member in gossip.list().iter() {
@@ -125,7 +123,7 @@ impl Ring {
         }
     }
 
-    /// The progress to publish for a node that still lacks `missing_slices` of the slices that it gains.
+    /// The progress to publish. While `missing_slices` are still to be transferred, `copied` is the previous epoch.
     pub fn progress(&self, missing_slices: usize, confirmed: u64, drained_epoch: u64) -> LayoutProgress {
         let view = self.layout.view();
         LayoutProgress {
@@ -163,8 +161,9 @@ impl Ring {
         gaining.into_iter()
     }
 
-    /// The old preference lists that get a new node, and in which no node knows of the change yet. Tombstone GC asks
-    /// only the nodes of a list, so one of them must tell of the new fallbacks before these store a record.
+    /// In a large cluster, the nodes of each old preference list that gains a node, while none of them knows of the
+    /// change. Tombstone GC asks only the nodes of a list, so one of them must know the new fallbacks before those
+    /// store a record.
     fn unaware_lists(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let (view, mut unaware) = (self.layout.view(), BTreeSet::new());
         if !self.layout.state().former.as_ref().is_some_and(Epoch::is_large) {
@@ -197,6 +196,7 @@ impl Ring {
         let mut voters = self.change_voters(|node| reports.lost.contains(&node));
         let (all, epoch) = (voters.len(), self.layout.view().epoch);
         voters.retain(|node| !reports.has_confirmed(*node, epoch));
+        // A majority has confirmed.
         if 2 * voters.len() < all {
             return BTreeSet::new();
         }
@@ -222,6 +222,7 @@ impl Ring {
         let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
         let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
         let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to, moved.to_n));
+        // Every earlier write is on an owner that is up if fewer than w are missing, or if a gaining owner is up.
         let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
         let has_quorum = n - missing.len() >= w.min(n) && has_all;
         // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.

@@ -15,18 +15,13 @@ use crate::ring::Ring;
 /// Why the layout can't change now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// Another layout change is still open, and only one change may be open at a time.
     #[error(
         "the change to epoch {epoch} is still in progress ({phase}): wait until the layout is stable, or run `cluster cancel`"
     )]
     Open { epoch: u64, phase: Phase },
     /// The proposed epoch is not the direct successor of this node's epoch, whose members would be the voters.
     #[error("this node follows epoch {epoch}, and can't propose epoch {next}: commit again")]
-    NotNext {
-        /// The epoch that the node follows.
-        epoch: u64,
-        next: u64,
-    },
+    NotNext { epoch: u64, next: u64 },
     /// The members and their shares would stay the same.
     #[error(
         "nothing in epoch {epoch} would change: stage a change first, such as `cluster join`, `cluster leave` or `cluster set`"
@@ -81,7 +76,8 @@ impl Ring {
         let (members, candidates): (Vec<_>, Vec<_>) = self.active(list).unzip();
         let number = epoch.next_number(&lineage);
         let successors = self.successors(list);
-        // A forced commit checks no replication, and so leaves the staged ones to the next commit.
+        // A forced commit (a new lineage) does not validate staged replications, so they stay staged for the next
+        // commit.
         let (applied, still_staged) = if lineage == epoch.lineage {
             (epoch.staged_replication.clone(), BTreeMap::new())
         } else {
@@ -128,6 +124,7 @@ impl Ring {
     pub fn check_next(&self, next: &Epoch) -> Result<(), PlanError> {
         let own = &self.layout.state().epoch;
         let (epoch, next_epoch) = (own.number, next.number);
+        // (`next` directly follows this layout, `next` keeps the epoch number)
         match (own.revision() == next.after, epoch == next_epoch) {
             // A layout that only changes metadata, such as a new bucket, is allowed even during a layout change.
             (true, true) => Ok(()),
@@ -179,6 +176,8 @@ impl Ring {
         former.map_or(0, |former| self.describe_change(former, &state.epoch).moved)
     }
 
+    /// Summarizes a change for the operator: each member's share, the replicas moved, the partitions lost, and
+    /// warnings.
     fn describe_change(&self, former: &Epoch, next: &Epoch) -> PlannedLayout {
         let keyspaces = self.keyspaces();
         let replication = self.replication_changes(former, next);
@@ -252,12 +251,14 @@ pub(super) fn warnings(members: &[Candidate], shares: &[MemberShare], n: usize) 
     few_zones(members, n).into_iter().chain(unbalanced(members, shares)).collect()
 }
 
+/// Warns if zones are named, but are fewer than the `n` replicas.
 fn few_zones(members: &[Candidate], n: usize) -> Option<PlanWarning> {
     let names: BTreeSet<_> = members.iter().map(|member| &member.zone).collect();
     let are_few = names.len() < n && names.iter().any(|name| !name.is_empty());
     are_few.then_some(PlanWarning::FewZones { zones: names.len() as u32 })
 }
 
+/// Warns of each member that owns over 10% more than its fair share by capacity.
 fn unbalanced(members: &[Candidate], shares: &[MemberShare]) -> impl Iterator<Item = PlanWarning> {
     let copies: u64 = shares.iter().map(|share| u64::from(share.after)).sum();
     let capacity: u64 = members.iter().map(|member| u64::from(member.capacity)).sum();

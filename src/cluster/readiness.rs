@@ -20,11 +20,7 @@ pub enum ReadinessError {
     #[error(
         "{node} would gain partitions, but {peer} can't connect to it: check its node.bridge and the firewall, or override with --force"
     )]
-    Unreachable {
-        node: NodeId,
-        /// A peer that can't connect to the node.
-        peer: NodeId,
-    },
+    Unreachable { node: NodeId, peer: NodeId },
     /// A node is down, and the change would wait for it to copy from the owners that are dropped.
     #[error("{node} is down, and must be up while replicas are dropped: start it, or override with --force")]
     StayingOwnerDown { node: NodeId },
@@ -86,7 +82,7 @@ pub fn check_staying_owners(plan: &PlannedLayout, replies: &BTreeMap<NodeId, Rea
     }
 }
 
-/// The partition replicas that a change of replication takes from their owners, if each key has all its replicas.
+/// The number of partition replicas that a change of replication drops, assuming that each key has all n replicas.
 pub fn dropped_replicas(change: &ReplicationChange, partitions: u32) -> u32 {
     let (before, after) = (u32::from(change.from.n()) * partitions, u32::from(change.to.n()) * partitions);
     (before + change.moved).saturating_sub(after)

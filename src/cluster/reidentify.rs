@@ -50,7 +50,8 @@ pub fn reidentify(
         let mut layout = LayoutState::parse(&stored)?;
         layout.former.iter_mut().chain([&mut layout.epoch]).for_each(|epoch| readdress_epoch(epoch, config));
         put(LayoutState::KEY, layout.to_bytes());
-        // Copies from slightly different moments prove each other's rollback, and their only owners would be refused.
+        // Forget the peers: stores copied at slightly different times would each look rolled back to the others, and
+        // the only owners of n = 1 registers would be refused.
         if layout.has_unreplicated_registers()
             && let Some(stored) = read(StoreState::KEY)?
         {
@@ -63,7 +64,7 @@ pub fn reidentify(
         vote.1.values_mut().for_each(|epoch| readdress_epoch(epoch, config));
         put(VOTE_KEY, encode_stored(&vote));
     }
-    // The new cluster has no peer that has gone on without this store.
+    // A saved refusal came from a peer of the original cluster, and does not apply to the new one.
     batch.delete(Family::Meta, Bytes::from_static(StoreState::REFUSAL_KEY));
     Ok(batch)
 }
@@ -80,7 +81,7 @@ fn check(config: &Config, original: Identity, settings: FixedSettings) -> Result
     Ok(settings.check(&FixedSettings { secret, ..config.fixed_settings() })?)
 }
 
-/// The rest of the profile stays, because it shows that a decommissioned node is drained.
+/// Replaces a member's addresses. The rest of its profile stays, since it shows that a decommissioned node is drained.
 fn readdress_member(member: &mut Member, config: &Config) {
     if let Some(published) = &mut member.published {
         let profile = &mut published.profile;

@@ -17,7 +17,6 @@ pub(super) enum DataLoss<'a> {
         /// The members whose stores are not known to be complete. These members don't count as replicas.
         rebuilding: &'a [NodeId],
     },
-    /// The operator accepts the loss of the keys whose owners would all be removed.
     Accepted,
 }
 
@@ -97,7 +96,8 @@ impl Ring {
         last.into_values().max().map_or(Ok(()), |lost| Err(RemovalError::Rebuilding { node, lost, partitions }))
     }
 
-    /// By n, the slices whose last replica is on `node`. New owners don't count until their transfers are complete.
+    /// Counts the slices whose last replica is on `node`: for each n, the highest count of any keyspace with that n.
+    /// New owners don't count as replicas until their transfers are complete.
     fn last_copies(&self, list: &MemberList, node: NodeId, rebuilding: &[NodeId]) -> BTreeMap<u8, usize> {
         let has_copy = |owner: &&NodeId| !list.is_lost(**owner) && !rebuilding.contains(owner);
         let mut by_keyspace = BTreeMap::<_, usize>::new();

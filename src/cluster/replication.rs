@@ -37,7 +37,8 @@ pub struct TooFewMembers {
 }
 
 impl Ring {
-    /// The keyspaces that have buckets, if any keyspace is more than the n of its buckets; otherwise none.
+    /// Describes the keyspaces that have buckets. Empty if no replication is changed or staged, and no bucket names its
+    /// keyspace.
     pub fn describe_keyspaces(&self) -> Vec<KeyspaceDescription> {
         let epoch = &self.layout.state().epoch;
         let is_changed = !epoch.keyspaces.is_empty() || !epoch.staged_replication.is_empty();
@@ -64,7 +65,8 @@ impl Ring {
         if epoch.next_replication(keyspace) == *replication {
             return Ok(None);
         }
-        // A plan needs no force if the keyspace has one bucket of clients, which the operator must then have named.
+        // Lowering n needs no `--force` if the keyspace has only one client bucket, so the operator must name that
+        // bucket.
         if is_of_nodes(bucket) && replication.n() < epoch.replication(keyspace).n() {
             let cause = format!("{bucket} shares its replicas with the buckets that it serves: name one of those");
             return Err(RequestError::LayoutRefused { cause });
@@ -151,7 +153,8 @@ impl Ring {
         Ok(())
     }
 
-    /// A keyspace that has too few replicas now may stay so, unless its replication changes.
+    /// Checks that `candidates` suffice for a replication. A keyspace that is short of members now may stay so, unless
+    /// it loses more members or its replication changes.
     fn check_replicas(
         &self,
         bucket: &Bucket,
@@ -358,7 +361,7 @@ fn claim_by_zone(
     let depth = zones.values().copied().max().unwrap_or(0);
     let mut lists = vec![Vec::new(); partitions];
     for (partition, list) in lists.iter_mut().enumerate() {
-        // A hash, since a claim's first owners may follow the partition's number too.
+        // Choose the first zone by a hash: the plain partition number may correlate with a claim's first owners.
         let first_zone = xxh3_64(&(partition as u64).to_be_bytes()) % claims.len() as u64;
         for position in 0..usize::from(depth) {
             for claim in claims.iter().cycle().skip(first_zone as usize).take(claims.len()) {

@@ -99,7 +99,7 @@ impl Ring {
         Ok(Some(Epoch { keyspaces, ..epoch.revised(|metadata| *metadata = next) }))
     }
 
-    /// A resolver waits for a bucket that it does not know, unless that bucket is deleted.
+    /// Marks the buckets that the restore omits as deleted: a transaction resolver would wait for an unknown bucket.
     fn add_omitted(&self, begin: &RestoreBegin, next: &mut Metadata) -> Result<(), RequestError> {
         if begin.omitted.is_empty() {
             return Ok(());

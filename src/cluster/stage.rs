@@ -12,7 +12,6 @@ use crate::ring::Ring;
 /// Why a change can't be staged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StageError {
-    /// The node is not in the member list.
     #[error(transparent)]
     Unknown(#[from] UnknownMember),
     /// The state of the node does not allow the change.
@@ -30,12 +29,10 @@ pub enum StageError {
         "this node still follows epoch {own}, but other nodes follow epoch {newest}: try again in a moment, or at another node"
     )]
     Outdated {
-        /// The epoch of the node.
         own: u64,
         /// The newest epoch that the node has heard of.
         newest: u64,
     },
-    /// The node to be replaced owns no partitions.
     #[error("{old} owns no partitions that {new} could take over: let {new} join instead")]
     NothingToReplace { old: NodeId, new: NodeId },
     /// The successor has partitions of its own.
@@ -131,13 +128,14 @@ impl Ring {
         Ok(vec![joins, leaves])
     }
 
-    /// The entries that reset all members to the current epoch. Force-removed members stay removed.
+    /// The member list entries that undo all staged commands. Force-removed members stay removed.
     pub(super) fn cleared(&self, list: &MemberList) -> Vec<Member> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let cleared = members.filter_map(|member| {
             let mut cleared = member.next_command();
             cleared.command.state = match (self.is_in_epoch(member.node), member.command.state) {
                 (true, _) => MemberState::Active,
+                // Not in the epoch, but staged to join: back to decommissioned if it may have data, or else to waiting.
                 (false, MemberState::Active) if self.may_have_data(member.node, list) => MemberState::Leaving,
                 (false, MemberState::Active) => MemberState::Joining,
                 (false, state) => state,
@@ -150,7 +148,8 @@ impl Ring {
         cleared.collect()
     }
 
-    /// The settings that operators had given a member when the current epoch was committed.
+    /// A member's overrides of capacity and zone, reset to the values of the current epoch. An override that equals the
+    /// node's published value is dropped.
     fn committed_settings(&self, member: &Member) -> MemberSettings {
         let staged = &member.command.settings;
         let candidates = self.layout.state().epoch.candidates.iter();

@@ -47,7 +47,7 @@ impl Metadata {
     pub(super) fn check_room_for_schema(&self, before: Option<&Bucket>, after: &Bucket) -> Result<(), RequestError> {
         let len_of = |bucket: &Bucket| bucket.table.as_ref().map_or(0, |schema| encode_stored(schema).len());
         let growth = len_of(after).saturating_sub(before.map_or(0, len_of));
-        // A revision alone may take a few more bytes, and the end of a backfill must not be refused.
+        // Ignore a growth of a few bytes, as from a higher revision number: the end of a backfill must not be refused.
         if growth > 4 {
             let len = encode_stored(&self.buckets).len() + growth;
             if len > POLICIES_LEN_MAX {

@@ -16,7 +16,6 @@ pub const VOTE_KEY: &[u8] = b"vote";
 pub struct Voter<'a> {
     /// The newest epoch, which may not be saved yet.
     pub newest: &'a Epoch,
-    /// The layout that the node follows.
     pub layout: &'a Layout,
     pub store: &'a StoreState,
     pub vote: &'a EpochVote,
@@ -37,6 +36,7 @@ impl Voter<'_> {
         self.vote_after(next.after, ballot)?.accept(ballot, next)
     }
 
+    /// This node's vote on the successor of `revision`, empty if it has none yet; or why it may not vote at `ballot`.
     fn vote_after(self, revision: Revision, ballot: Ballot) -> Result<Vote<Epoch>, Refused> {
         let own = self.newest.revision();
         if own != revision {
@@ -45,7 +45,7 @@ impl Voter<'_> {
         if self.store.is_behind(self.layout) {
             return rejected("its store is rebuilding, and lacks the newest epoch".to_owned());
         }
-        // A rebuilt store does not know on which revisions of an epoch it has voted.
+        // A rebuilt store may have lost a vote on any revision of the epoch, so it takes part only in unanimous rounds.
         let may_have_lost_vote = self.store.lost_vote_after == revision.epoch || !self.store.is_complete;
         if may_have_lost_vote && !ballot.is_of_all() {
             return Err(Refused::VoteLost);

@@ -106,7 +106,7 @@ fn check_specified(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Allows non-loopback addresses only with `listen.insecure`, also for other members: traffic is unencrypted.
+/// Refuses any address that is not loopback, including those of other members, since traffic may be unencrypted.
 fn check_loopback(config: &Config) -> Result<(), ConfigError> {
     let http = config.http_address().unwrap_or_default();
     let redis = config.redis_address().unwrap_or_default();

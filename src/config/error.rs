@@ -12,7 +12,6 @@ pub enum ConfigError {
     // The parser's own text quotes the line, which may hold the secret.
     #[error("not TOML: {}", .0.message())]
     Malformed(#[from] toml::de::Error),
-    /// No setting has this name.
     #[error("unknown setting {key:?}{}; known settings: {}", nearest(.key, .known), names(.known))]
     UnknownSetting {
         /// The name, with its section.
@@ -26,7 +25,6 @@ pub enum ConfigError {
         /// The rule that the setting's value must satisfy.
         rule: Rule,
     },
-    /// A setting has an invalid value.
     #[error("{key} = {value} is refused: it must be {rule}")]
     Refused {
         key: String,
@@ -40,14 +38,7 @@ pub enum ConfigError {
     Extension { key: String, cause: Box<toml::de::Error> },
     /// A setting is greater than another setting that is its upper bound.
     #[error("{low_key} = {low} is over {high_key} = {high}: it must be at most that")]
-    Order {
-        /// The setting that must not be greater.
-        low_key: &'static str,
-        low: u32,
-        /// The setting that is the upper bound.
-        high_key: &'static str,
-        high: u32,
-    },
+    Order { low_key: &'static str, low: u32, high_key: &'static str, high: u32 },
     /// This node is not a founding member, and has no addresses of its own configured.
     #[error(
         "node.id = {} is not among cluster.members: they are {}; to join them, set the addresses of this node, node.client and node.bridge",
@@ -61,7 +52,6 @@ pub enum ConfigError {
         key: String,
         value: String,
     },
-    /// A memory budget that does not fit this machine.
     #[error(transparent)]
     Memory(#[from] MemoryError),
     /// A public address of the node is 0.0.0.0 or `[::]`, to which clients and peers can't connect.
@@ -69,7 +59,6 @@ pub enum ConfigError {
         "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
     )]
     Unspecified { key: String, address: String },
-    /// A setting names a file that can't be used.
     #[error("{key} = {path:?}: {cause}")]
     File { key: String, path: String, cause: String },
     /// An address is not loopback, and `listen.insecure` is not set.

@@ -66,19 +66,16 @@ pub struct MemoryParts {
 /// A memory budget that does not fit this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemoryError {
-    /// The budget is too small for a node.
     #[error(
         "memory.budget = {budget} is {} MiB of the {} MiB here: a node needs at least {}",
         .bytes / MIB, .present / MIB, BYTES_MIN / MIB
     )]
     TooSmall {
         budget: MemoryBudget,
-        /// The budget in bytes.
         bytes: u64,
         /// The memory of the machine.
         present: u64,
     },
-    /// The budget is over `PERCENT_MAX` of the machine's memory.
     #[error(
         "memory.budget = {budget} is over {PERCENT_MAX}% of the {} MiB here: the node and the kernel need the rest",
         .present / MIB

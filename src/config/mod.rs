@@ -67,12 +67,10 @@ impl Config {
         listed(&self.node.seed)
     }
 
-    /// Whether this node is the only founding member.
     pub fn is_sole_founder(&self) -> bool {
         self.peers().next().is_none()
     }
 
-    /// The ids of the founding members.
     pub fn member_ids(&self) -> Vec<NodeId> {
         self.cluster.members.iter().map(|m| m.id).collect()
     }
@@ -110,17 +108,17 @@ impl Config {
         or_else(&self.listen.bridge, self.public_bridge())
     }
 
-    /// The address to listen on for HTTP; `None` if HTTP is off, or if no port is two above the port for clients.
+    /// The address to listen on for HTTP, by default the client port + 2; `None` if HTTP is off or that port overflows.
     pub fn http_address(&self) -> Option<String> {
         self.further_address(&self.listen.http, 2)
     }
 
-    /// The address to listen on for the Redis protocol, like [`Self::http_address`] with three ports above.
+    /// The address to listen on for the Redis protocol, like [`Self::http_address`] with the client port + 3.
     pub fn redis_address(&self) -> Option<String> {
         self.further_address(&self.listen.redis, 3)
     }
 
-    /// The address to listen on for the DynamoDB API, like [`Self::http_address`] with four ports above.
+    /// The address to listen on for the DynamoDB API, like [`Self::http_address`] with the client port + 4.
     pub fn dynamodb_address(&self) -> Option<String> {
         self.further_address(&self.listen.dynamodb, 4)
     }
@@ -131,7 +129,8 @@ impl Config {
             "" => {
                 let client = self.client_address();
                 let (host, port) = client.rsplit_once(':')?;
-                // Nodes of one machine may differ only in their loopback addresses.
+                // Listen on loopback only. Keep the client's loopback host: nodes of one machine may differ only in
+                // that.
                 let host = if address::is_loopback(client) { host } else { "127.0.0.1" };
                 Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(ports_above)?))
             }

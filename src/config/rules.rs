@@ -31,7 +31,6 @@ const DISK_BYTES_MAX: i64 = 1 << 50;
 /// The longest path or list of names: the `PATH_MAX` of Linux.
 const TEXT_LEN_MAX: usize = 4096;
 
-/// The rule for a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// A whole number within bounds, both included.
@@ -56,9 +55,7 @@ pub enum Rule {
     AddressOrOff,
     /// A comma-separated list of host:port.
     Addresses,
-    /// One of these words.
     OneOf(&'static [&'static str]),
-    /// true or false.
     Flag,
     Members,
     /// A table of an extension's settings.
@@ -129,7 +126,6 @@ pub(super) const RULES: [(&str, Rule); 56] = [
 pub(super) const MEMBER_RULES: [(&str, Rule); 3] =
     [("id", Rule::Between(1, i64::MAX)), ("client", Rule::Address), ("bridge", Rule::Address)];
 
-/// The rule of a setting, if a setting of that name exists.
 pub(super) fn rule_of(key: &str) -> Option<Rule> {
     RULES.iter().find(|(name, _)| *name == key).map(|(_, rule)| *rule)
 }
@@ -158,7 +154,6 @@ impl Rule {
         }
     }
 
-    /// Whether the values under this rule are text.
     pub(super) fn is_text(self) -> bool {
         !matches!(self, Self::Between(..) | Self::PowerOfTwo(..) | Self::Flag | Self::Members)
     }

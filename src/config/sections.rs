@@ -9,7 +9,6 @@ use crate::hints::HintBounds;
 use crate::node::{ClusterId, NodeId};
 use crate::version::ContextSecret;
 
-/// The configuration of a node.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
@@ -66,7 +65,6 @@ pub struct ClusterSection {
     pub founding_version: u16,
 }
 
-/// A founding member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FoundingMember {
@@ -149,7 +147,6 @@ impl TlsSection {
     }
 }
 
-/// The limits for clients.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsSection {
@@ -158,7 +155,6 @@ pub struct ClientsSection {
     pub idle_timeout_ms: u32,
 }
 
-/// The coordination of requests.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoordinationSection {
@@ -182,15 +178,12 @@ pub struct CoordinationSection {
 pub enum ReadFanout {
     /// Ask only as many owners as the quorum needs, and ask a further owner if a reply is slow.
     Quorum,
-    /// Ask every owner.
     All,
 }
 
-/// The links to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LinksSection {
-    /// The timeout of an attempt to connect.
     pub connect_timeout_ms: u32,
     /// A link with requests in flight counts as down after receiving nothing for this long.
     pub idle_timeout_ms: u32,
@@ -203,11 +196,9 @@ pub struct LinksSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GossipSection {
-    /// The time between two gossip rounds.
     pub round_ms: u32,
 }
 
-/// The memory for data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MemorySection {
@@ -215,7 +206,6 @@ pub struct MemorySection {
     pub budget: MemoryBudget,
 }
 
-/// The storage of records.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StorageSection {
@@ -224,7 +214,6 @@ pub struct StorageSection {
     pub reserve_bytes: u64,
 }
 
-/// The kind of store for the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StorageKind {

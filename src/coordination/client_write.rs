@@ -11,7 +11,8 @@ use crate::replica::{ClientWrite, Terms, Update};
 use crate::time::WallTime;
 use crate::version::{Attributes, ConflictRule, Context};
 
-/// The write of a put or a delete at the node's wall time and the verified cluster time. `open` opens a context.
+/// Validates a put or a delete, and builds the command for the local replica. `wall` is the node's clock, `time` is the
+/// verified cluster time, and `open` verifies and decodes a context.
 pub(super) fn client_write<C>(
     request: &ClientRequest<C>,
     bucket: &Bucket,
@@ -110,7 +111,7 @@ impl Change {
 }
 
 fn check_delete(delete: &Delete, context: &Context, bucket: &Bucket) -> Result<(), RequestError> {
-    // A remove may have observed no add, and still record its request id.
+    // The context of a remove from a set may cover no add. The remove must still record its request id.
     let is_remove = bucket.value_type == ValueType::Set && !delete.context.is_empty();
     if context.is_empty() && !is_remove && bucket.conflict != ConflictRule::Lww {
         return Err(RequestError::ContextRequired);
@@ -121,7 +122,7 @@ fn check_delete(delete: &Delete, context: &Context, bucket: &Bucket) -> Result<(
     Ok(())
 }
 
-/// Checks the elements of a request of this kind on a set.
+/// Checks that the bucket holds sets, and that the request has 1 to `ELEMENTS_MAX` elements.
 pub(super) fn check_elements(
     kind: Kind,
     elements: &[Bytes],

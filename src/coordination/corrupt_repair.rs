@@ -61,7 +61,8 @@ impl CorruptRepair {
         step.reply(Ok(ClientReply::Encoded(Bytes::new())));
     }
 
-    /// Sends the repair once all reachable owners have replied: a new write may be on its coordinator alone.
+    /// Sends the repair once all reachable owners have replied, if enough replies are valid. A quorum of replies could
+    /// miss a new write that only its coordinator has.
     fn send_once_complete<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.gets.is_empty() {
             return;

@@ -24,6 +24,8 @@ impl<C> Step<'_, C> {
         self.take_local_place(None)
     }
 
+    /// Returns the coordinator's place. A coordinator that is not an owner becomes the fallback for the first owner
+    /// that is down, or else for the owner `otherwise`; `None` if there is neither.
     fn take_local_place(&mut self, otherwise: Option<usize>) -> Option<usize> {
         let local = self.local_place()?;
         if !self.common.replica_set.is_owner(local) {

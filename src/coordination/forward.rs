@@ -140,7 +140,7 @@ impl Forwarding {
         }
     }
 
-    /// Notes that an owner has the request and will not reply.
+    /// Tries the next owner after an owner has received the request, may have applied it, and will not reply.
     fn lost<C>(&mut self, step: &mut Step<'_, C>) {
         self.may_be_kept |= self.is_write;
         self.try_next(step);
@@ -169,6 +169,7 @@ impl Forwarding {
         step.time_out(self.tally());
     }
 
+    /// Sends the request to the next owner, or else to a fallback. Fails the request if none is left or awaited.
     fn try_next<C>(&mut self, step: &mut Step<'_, C>) {
         // The link of a superseded attempt may end while the latest attempt is in flight.
         if self.is_write && !self.awaited().is_empty() {
@@ -274,8 +275,9 @@ fn fit<C>(step: &Step<'_, C>, places: Places) -> Places {
     fit
 }
 
-/// Whether two owners may coordinate a write at the same time. Increments could both count, only the first owner decides
-/// a condition, and a late attempt that is stamped on arrival would replace newer writes.
+/// Whether two owners may coordinate a write at the same time. Not for an increment, which could count twice; a
+/// conditional write, which only the first owner decides; or a write without a timestamp, whose late attempt would
+/// replace newer writes.
 fn may_move(request: &KeyRequest, conflict: ConflictRule) -> bool {
     // A retry is not stamped again if it loses to an earlier write from a fast clock (decision 72).
     if conflict == ConflictRule::Lww {
@@ -289,7 +291,6 @@ fn may_move(request: &KeyRequest, conflict: ConflictRule) -> bool {
     is_idempotent && request.condition().is_none() && request.issued().is_some()
 }
 
-/// The error for a request that could not be forwarded to any owner.
 fn no_owner_up<C>(step: &Step<'_, C>) -> RequestError {
     RequestError::OwnersDown { required: 1, up: 0, owners: step.common.replica_set.readers().len() }
 }

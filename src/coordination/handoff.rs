@@ -138,7 +138,6 @@ impl Handoff {
         }
     }
 
-    /// Reads the record from every owner.
     fn ask_owners<C>(&mut self, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         self.merge = Some(Box::default());
         let mut owners = step.common.replica_set.owners().iter();
@@ -171,6 +170,7 @@ impl Handoff {
         self.send(merged, step)
     }
 
+    /// Sends the record to the hinted owner or, on a fallback, to all owners. Skips owners that are known to have it.
     fn send<C>(&mut self, record: Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         step.common.held += record.len();
         let replica_set = &step.common.replica_set;
@@ -206,7 +206,7 @@ impl Handoff {
         Ok(())
     }
 
-    /// Those of these owners that have processed the record's whole history.
+    /// The `owners` whose reported slice clocks pass `has_record`, and which therefore don't need the record.
     fn informed<C>(
         &self,
         owners: Places,
@@ -279,6 +279,7 @@ impl Handoff {
         self.conclude_as(held_by, missed_by, step);
     }
 
+    /// Tells the local replica to remove the hints for `held_by`, and to keep hints for `missed_by`.
     fn conclude_as<C>(&mut self, held_by: Vec<NodeId>, missed_by: Places, step: &mut Step<'_, C>) {
         let (Some(record), Some(local)) = (self.sent.take(), step.local_place()) else {
             return finish(Err(ReplicaError::NotOwner), step);

@@ -14,7 +14,6 @@ pub(super) struct Hinting {
 }
 
 impl Hinting {
-    /// Starts recording hints for the owners that missed the write.
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
         let missed = std::mem::take(&mut step.common.missed);
         let hinting = Self { missed };

@@ -96,28 +96,25 @@ impl<C> Coordinator<C> {
         self.node
     }
 
-    /// Counts the bytes by which the caller has compressed this coordinator's messages.
+    /// Counts the bytes that compression and relaying have saved on this coordinator's messages.
     pub fn count_saved_bytes(&mut self, by_compression: u64, by_relays: u64) {
         self.counters.compression_saved_bytes += by_compression;
         self.counters.relay_saved_bytes += by_relays;
     }
 
-    /// The ring for new requests. The caller keeps the ring up to date.
+    /// The ring for new requests. The caller keeps it up to date, and likewise the state behind each `_mut` method.
     pub fn ring_mut(&mut self) -> &mut Arc<Ring> {
         &mut self.ring
     }
 
-    /// The offsets of the peers' clocks. The caller keeps the offsets up to date.
     pub fn clocks_mut(&mut self) -> &mut Arc<Option<ClockOffsets>> {
         &mut self.clocks
     }
 
-    /// The heartbeats of the peers. The caller keeps the heartbeats up to date.
     pub fn gossip_mut(&mut self) -> &mut Option<Arc<Gossip>> {
         &mut self.gossip
     }
 
-    /// The ranking of the peers. The caller keeps the ranking up to date.
     pub fn ranking_mut(&mut self) -> &mut Arc<Ranking> {
         &mut self.peers.detector.ranking
     }
@@ -127,12 +124,11 @@ impl<C> Coordinator<C> {
         self.peers.detector.take_concerns()
     }
 
-    /// The estimated sizes of the buckets. The caller keeps the sizes up to date.
     pub fn bucket_sizes_mut(&mut self) -> &mut Arc<BTreeMap<BucketId, BucketSize>> {
         &mut self.bucket_sizes
     }
 
-    /// Says whether the node may be an old copy of a single node, and waits for a seed to tell.
+    /// While set, linearizable requests are refused: this lone node may be an old copy, until a seed says otherwise.
     pub fn set_awaits_seed(&mut self, awaits_seed: bool) {
         self.awaits_seed = awaits_seed;
     }
@@ -245,7 +241,6 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Handles the reply of another owner's acceptor.
     pub fn on_acceptor(
         &mut self,
         from: NodeId,
@@ -257,7 +252,6 @@ impl<C> Coordinator<C> {
         self.proposer(now, effects).on_acceptor(from, id, reply);
     }
 
-    /// Handles the reply to a forwarded request.
     pub fn on_forwarded(
         &mut self,
         from: NodeId,
@@ -286,7 +280,7 @@ impl<C> Coordinator<C> {
         self.proposer(now, effects).on_down(peer, false);
     }
 
-    /// Like [`Self::on_peer_down`], for a peer that has drained: it has started no request that it has not answered.
+    /// Like [`Self::on_peer_down`], for a peer that has drained: it has answered every request that it started.
     pub fn on_peer_drained(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
         self.end_requests_to(peer, now, effects, |state, step| match state {
             State::Forward(forward) => forward.on_peer_drained(peer, step),

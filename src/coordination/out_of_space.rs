@@ -11,7 +11,7 @@ use crate::store::{DiskPressure, DiskUsage};
 use crate::usage::OutOfSpace;
 
 impl<C> Coordinator<C> {
-    /// The full disk or quota, if any, for a write that needs `required` replicas, which may be fallbacks or not.
+    /// The full disk or exceeded quota, if any, for a write that needs `required` replicas.
     pub(super) fn out_of_space(&self, target: &Target, required: u8, allows_fallbacks: bool) -> Option<OutOfSpace> {
         if let Some((node, disk)) = self.full_disk_in_quorum(target, required, allows_fallbacks) {
             return Some(OutOfSpace::Disk(node, disk));
@@ -27,7 +27,7 @@ impl<C> Coordinator<C> {
         Some(OutOfSpace::Quota { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes })
     }
 
-    /// The fullest disk in the quorum with the most room, if that disk is full.
+    /// One of the full disks, if too few owners have room for a quorum of `required`; otherwise `None`.
     fn full_disk_in_quorum(
         &self,
         target: &Target,
@@ -48,11 +48,12 @@ impl<C> Coordinator<C> {
         if full.is_empty() {
             return None;
         }
+        // `spare` is the number of owners that the quorum can do without.
         let mut spare = target.readers().len().saturating_sub(required.into());
         let has_fallbacks = allows_fallbacks && target.placement.nodes.len() > target.owners().len();
         for owner in target.readers() {
             if !has_fallbacks && *owner != self.node && !self.peers.is_linked(*owner) {
-                // An owner that is down has no room either.
+                // An owner that is down uses up a spare, whether its disk is full or not.
                 full.retain(|(node, _)| node != owner);
                 spare = spare.saturating_sub(1);
             }

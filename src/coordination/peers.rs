@@ -147,7 +147,6 @@ impl Peers {
 }
 
 impl PeerCredits {
-    /// Requests in flight, of every class.
     pub fn in_flight(&self) -> u32 {
         self.replica + self.forward
     }

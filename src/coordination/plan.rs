@@ -89,10 +89,9 @@ impl Work {
     }
 }
 
-/// The options that apply to the request.
 pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
     let options = match key_request {
-        // Read repair writes to w owners, and no later event may have an older state.
+        // A get for the change feed. Its read repair writes to a quorum, so that no later event has an older state.
         KeyRequest::Get(Get { part: Some(Part::Settled), .. }) => {
             QuorumOptions { r: QuorumKind::Quorum, w: QuorumKind::Quorum, strict: true, ..QuorumOptions::default() }
         }
@@ -105,9 +104,9 @@ pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
 }
 
 impl<C> Coordinator<C> {
-    /// Whether further requests should wait. The reads in flight may still need the rest of the bytes.
+    /// Whether further requests should wait. The byte threshold leaves room for the records of the reads in flight.
     pub fn is_saturated(&self, is_disk_saturated: bool) -> bool {
-        // With fewer operations, the loads are those of peers, and a wait here would not lessen them.
+        // With fewer operations, the disk is busy with the requests of peers, and waiting here would not relieve it.
         if is_disk_saturated && self.operations() >= LOADS_MAX / 4 {
             return true;
         }
@@ -123,7 +122,8 @@ impl<C> Coordinator<C> {
         if full { Err(RequestError::overloaded()) } else { Ok(target) }
     }
 
-    /// Checks a request before it has any effect.
+    /// Validates a request, and decides whether this node coordinates or forwards it. If it coordinates a write, it
+    /// also stamps the write.
     pub(super) fn plan(
         &self,
         request: &ClientRequest<C>,
@@ -156,6 +156,7 @@ impl<C> Coordinator<C> {
         let forwarded = request.forwarded_by.is_some();
         // The forwarding node may be in another phase of a layout change.
         let is_owner = target.readers().contains(&self.node) || forwarded && target.owners().contains(&self.node);
+        // A conditional write goes to the first owner that is up, unless it was already forwarded.
         let defers = key_request.condition().is_some() && !forwarded && !self.decides(&target);
         if !defers && (is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded)) {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
@@ -184,8 +185,8 @@ impl<C> Coordinator<C> {
         Ok(Plan { target, quorum, needs_silent: false, time, work })
     }
 
-    /// A get with a w precedes a write at that level. If the bucket's r can't be met, and the client has given no r, the
-    /// get needs only as many replicas as the write. While r can be met, the write must find what a get would find.
+    /// Lowers a get's r to its w, the level of the write that will follow, if the client gave no r and the bucket's r
+    /// can't be met without silent or down owners. Otherwise r stays: the write must find what a plain get would find.
     #[cold]
     fn lower_to_the_write(&self, get: &Get, node: NodeId, target: &mut Target, quorum: &mut Quorum) {
         let read = Work::Read(Context::default());

@@ -64,7 +64,7 @@ impl<C> Coordinator<C> {
         Ok(self.check_zones(joint, target, work, quorum)? || needs_silent)
     }
 
-    /// Checks that enough owners of one epoch are reachable for the majority in each required zone.
+    /// Checks that each required zone has a reachable majority of `owners`. Returns whether silent owners are needed.
     fn check_zones(&self, owners: Places, target: &Target, work: &Work, quorum: &Quorum) -> Result<bool, RequestError> {
         let mut needs_silent = false;
         let kinds = work.kinds(quorum).into_iter();
@@ -76,7 +76,7 @@ impl<C> Coordinator<C> {
         Ok(needs_silent)
     }
 
-    /// Checks that enough owners of one epoch are reachable for the quorum.
+    /// Checks that one epoch's owners and fallbacks can form the quorum. Returns whether silent ones are needed.
     fn check_owners(
         &self,
         nodes: &[NodeId],
@@ -120,7 +120,8 @@ impl<C> Coordinator<C> {
     }
 }
 
-/// Checks that enough replicas, and enough owners, are reachable. Returns whether the quorum needs silent replicas.
+/// Checks that `required` of `all` replicas are reachable, including `of_owners` of the `owners`. Returns whether that
+/// takes silent replicas. Fails with `Overloaded` if only credits are lacking, and otherwise with `OwnersDown`.
 fn judge(
     (required, of_owners): (u8, u8),
     (all, owners): (Reachable, Reachable),
@@ -173,6 +174,7 @@ impl<C> Coordinator<C> {
         Ok(())
     }
 
+    /// Refuses a stamp that is ahead of the cluster time by more than the clock offset limit, or older than `age_max`.
     pub(super) fn check_stamp(
         &self,
         stamp: Stamp,
@@ -191,8 +193,8 @@ impl<C> Coordinator<C> {
         Ok(())
     }
 
-    /// A write that is older than a truncation may be a delayed attempt whose retry the truncation has deleted. If the
-    /// client still waits, it stamps the write again.
+    /// The maximum age of a stamp, which must also be later than the bucket's last truncation. An older write may be a
+    /// delayed attempt whose retry the truncation has deleted. A client that still waits stamps the write again.
     fn age_max(&self, bucket: BucketId, now: Moment) -> Duration {
         let emptied = self.ring.emptied_at(bucket);
         let emptied = emptied.filter(|_| !failpoints::is_planted(PlantedBug::AcceptTruncatedWrite));

@@ -84,7 +84,6 @@ impl Read {
         read
     }
 
-    /// Starts the read that precedes a write.
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
         step.common.precedes_an_update = put.is_update();
         Self::begin(History::new(), Wanted::default(), Some(put), step)
@@ -250,6 +249,7 @@ impl Read {
         self.tracker.lacking(step.common.gets.without(silent))
     }
 
+    /// Asks fallbacks for the `lost` owners, until the quorum can be met without the `silent` owners.
     fn ask_fallbacks<C>(&mut self, lost: Places, silent: Places, step: &mut Step<'_, C>) {
         if !step.common.quorum.reads_from_fallbacks() {
             return;
@@ -308,7 +308,7 @@ impl Read {
         }
         match self.tracker.progress() {
             QuorumState::Pending => {}
-            // An update needs no read quorum: its result may be stale, and an increment may begin a window of its own.
+            // An update needs no read quorum: its result may be stale, and an increment may set an expiry of its own.
             QuorumState::Unreachable | QuorumState::Met if step.common.precedes_an_update => self.reply(step),
             QuorumState::Unreachable if self.ask_silent(step) => self.settle(step),
             QuorumState::Unreachable => step.unreachable(self.tracker.tally()),
@@ -350,6 +350,7 @@ impl Read {
         }
     }
 
+    /// Handles the local replica's answer to `prove`. If the replica has processed the dots, reads its record again.
     fn proven<C>(&mut self, has_processed: bool, step: &mut Step<'_, C>) {
         self.proof = Proof::Idle;
         if let Some(local) = step.local_place().filter(|_| has_processed)

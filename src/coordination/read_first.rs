@@ -23,8 +23,9 @@ pub(super) struct NextWrite<C> {
 }
 
 impl<C> Common<C> {
-    /// Whether the read before an update may end early, since as many replicas have replied as the write needs. The read
-    /// gives the update its result, and keeps an owner that has missed a counter from giving it a second expiry.
+    /// Whether the read before an update may end early, since as many replicas have replied as the write needs. The
+    /// read only supplies the update's result, and the counter's expiry in case the local replica has missed the
+    /// counter.
     pub(super) fn has_read_enough(&self, merge: &ReadMerge) -> bool {
         self.precedes_an_update && merge.sound() >= self.quorum.write_quorum().into()
     }

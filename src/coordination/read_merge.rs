@@ -62,7 +62,7 @@ impl ReadMerge {
         self.replies.push(Reply { place, digest, record, same, undecodable: false });
     }
 
-    /// Returns the digest of the record in this place, which other owners are asked to compare with.
+    /// Returns the digest of the reply at `place`, and remembers it as the digest that a later `Same` reply stands for.
     pub(super) fn compare_with(&mut self, place: usize) -> Option<Digest> {
         self.compared = self.reply(place)?.digest;
         self.compared
@@ -158,7 +158,7 @@ impl ReadMerge {
 
     /// The merged record as bytes, encoded once.
     pub(super) fn encoded(&mut self) -> Bytes {
-        // With the feed dot of its state, a read repair causes no event.
+        // Keep the feed dot of an equal reply, so that the read repair causes no new event in the change feed.
         let equal = self.replies.iter().filter_map(|reply| reply.record.as_ref());
         let mut equal = equal.filter(|record| Record::digest_unchecked(record) == self.merged_digest);
         let encode = || Record::with_feed_dot(self.merged.encode(), equal.find_map(|record| Record::feed_dot(record)));

@@ -77,7 +77,6 @@ impl ReadRepair {
         !silent.is_empty()
     }
 
-    /// Handles the outcome of a put.
     pub(super) fn stored<C>(&mut self, place: usize, stored: bool, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         if stored {
             return step.common.replica_set.acknowledge(place, &mut self.tracker);
@@ -153,7 +152,7 @@ fn stale<C>(merge: &ReadMerge, step: &Step<'_, C>) -> Places {
 /// Sends the merged record to an owner. Returns false if the record can't be sent.
 fn send<C>(place: usize, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> bool {
     let record = merge.encoded();
-    // An exhausted owner keeps its last space for the repairs for which a client waits.
+    // An owner with an almost full disk keeps its last space for write-backs: the repairs for which a client waits.
     let sent =
         if step.common.is_answered() { step.send_put(place, &record) } else { step.send_write_back(place, &record) };
     match &sent {

@@ -79,6 +79,7 @@ fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
     context
 }
 
+/// The unexpired values that a get returns: the siblings, a set's elements, or a counter's total as decimal text.
 pub(crate) fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {
     let plain =
         |value, expires_ms| Sibling { value, attributes: None, expires_ms: Some(expires_ms).filter(|at| *at > 0) };

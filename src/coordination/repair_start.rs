@@ -30,6 +30,7 @@ impl<C> Coordinator<C> {
         self.repair_at(self.node, Some(client), target, now, effects);
     }
 
+    /// Starts a repair of the record on the node `corrupt`, unless that node is no owner or this coordinator is full.
     pub(super) fn repair_at(
         &mut self,
         corrupt: NodeId,

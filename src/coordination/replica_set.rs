@@ -65,14 +65,12 @@ impl ReplicaSet {
         !self.joint.is_empty()
     }
 
-    /// A tracker that counts the replies of a read.
     pub(super) fn track_read(&self, quorum: &Quorum) -> Tracker {
         let tracker = Tracker::new(self.readers, quorum.read_quorum()).of_owners(quorum.pr);
         let readers = self.zones.with_lost(self.readers);
         tracker.with_majorities(self.zones.majorities(quorum.r, readers))
     }
 
-    /// A tracker that counts the acknowledgements of a write.
     pub(super) fn track_write(&self, quorum: &Quorum) -> Tracker {
         self.track_puts(quorum, self.joint_quorum.as_ref(), |quorum| (quorum.w, quorum.write_quorum(), quorum.pw))
     }
@@ -126,7 +124,6 @@ impl ReplicaSet {
         self.nodes.iter().take(usize::from(PLACES_MAX)).into_iter().position(|seat| *seat == node)
     }
 
-    /// Lets a fallback stand in for an owner.
     pub(super) fn stand_in(&mut self, fallback: usize, owner: usize) {
         let narrow = |place| u8::try_from(place).unwrap_or(u8::MAX);
         self.fallbacks.push((narrow(fallback), narrow(owner)));
@@ -146,7 +143,7 @@ impl ReplicaSet {
         self.owner_behind(place).map(|owner| self.node(owner))
     }
 
-    /// Tells the tracker to expect a fallback's reply instead of the owner's reply.
+    /// If `place` is a fallback, tells the tracker to expect its reply instead of the owner's reply.
     pub(super) fn expect(&self, place: usize, tracker: &mut Tracker) {
         if let Some(owner) = self.owner_behind(place) {
             tracker.await_fallback(owner);
@@ -180,7 +177,6 @@ impl ReplicaSet {
         self.counts_for(place).filter(|owner| *owner != place)
     }
 
-    /// Whether a fallback stands in for an owner.
     pub(super) fn uses_fallbacks(&self) -> bool {
         !self.fallbacks.is_empty()
     }

@@ -10,7 +10,6 @@ use crate::node::NodeId;
 use crate::time::Moment;
 use crate::version::Issued;
 
-/// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyRequest {
     Get(Get),
@@ -84,7 +83,7 @@ impl KeyRequest {
         }
     }
 
-    /// Stamps a write, and replaces its context with that of an `Outranked` error if there is one.
+    /// Stamps a write. `outranking`, the context from an `Outranked` error, replaces the write's context if given.
     pub fn issue(&mut self, stamp: Issued, outranking: Option<Bytes>) {
         let (issued, context) = match self {
             Self::Get(_) => return,
@@ -106,8 +105,9 @@ impl KeyRequest {
         }
     }
 
-    /// The kind of message whose role the request needs, and the bucket of that role; `None` for all buckets. Raw
-    /// increments could hide the later increments of others, and a step of a transaction could break any transaction.
+    /// The permission that the request needs: the role for a message kind, on one bucket or (`None`) on all. Raw
+    /// increments and transaction steps need that of `RecordMerge`: they could hide the later increments of others, or
+    /// break any transaction.
     pub fn needed_role(&self) -> (Kind, Option<&str>) {
         match self {
             Self::Put(Put { operation: Operation::MergeIncrements(_) | Operation::TransactionStep(_), .. }) => {

@@ -73,7 +73,6 @@ impl<T> Slab<T> {
         self.slots.iter().filter_map(|slot| slot.operation.as_ref())
     }
 
-    /// The ids of the operations that match `pick`.
     pub(super) fn ids_where(&self, pick: impl Fn(&T) -> bool) -> Vec<OperationId> {
         let picked = self.slots.iter().enumerate().filter(|(_, slot)| slot.operation.as_ref().is_some_and(&pick));
         let id = |(at, slot): (usize, &Slot<T>)| OperationId {

@@ -122,7 +122,6 @@ impl<C> Common<C> {
         self.client.is_none()
     }
 
-    /// The time since the operation started.
     pub(super) fn waits_since(&self, now: Moment) -> Duration {
         now.since(self.started)
     }
@@ -191,7 +190,6 @@ impl<C> Common<C> {
 }
 
 impl<C> Step<'_, C> {
-    /// The place of this node.
     pub(super) fn local_place(&self) -> Option<usize> {
         self.common.replica_set.place(self.node)
     }
@@ -210,7 +208,7 @@ impl<C> Step<'_, C> {
         places
     }
 
-    /// Has the `awaited` nodes probed if the operation is late.
+    /// Asks the node's monitor to probe the `awaited` nodes if the operation is late.
     pub(super) fn watch_if_late(&mut self, awaited: Places) {
         if self.common.waits_since(self.now) >= LATE_AFTER {
             for place in awaited.iter() {
@@ -219,7 +217,7 @@ impl<C> Step<'_, C> {
         }
     }
 
-    /// The owner for which this node stands in.
+    /// The owner for which this node stands in; `None` unless this node is a fallback.
     fn stands_in_for(&self) -> Option<NodeId> {
         if !self.common.replica_set.uses_fallbacks() {
             return None;
@@ -232,7 +230,7 @@ impl<C> Step<'_, C> {
         self.send_record(place, record, PutReason::Write)
     }
 
-    /// Sends a record for which a get waits.
+    /// Sends the record of a blocking read repair, for which a client waits.
     pub(super) fn send_write_back(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
         self.send_record(place, record, PutReason::WriteBack)
     }
@@ -424,7 +422,6 @@ pub enum Effect<C> {
     Acceptor(NodeId, AcceptorItem),
     /// Let another node coordinate.
     Forward(NodeId, ForwardItem),
-    /// Reply to a client.
     Reply(C, Result<ClientReply, RequestError>),
     /// Tell the task that requested a hinted handoff whether the owner now has the record.
     HandedOff(C, Result<usize, ReplicaError>),

@@ -99,6 +99,7 @@ impl Write {
         let Some(owner) = owner.filter(|owner| !step.is_local(*owner)) else {
             return;
         };
+        // `owner != place` means that the failed replica was the owner's fallback.
         let is_behind = owner != place || needs_a_hint(error);
         if is_behind && !self.stand_in(owner, step) {
             step.common.missed.insert(owner);

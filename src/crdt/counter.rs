@@ -59,7 +59,7 @@ pub fn total(record: &Record, now: WallTime) -> Option<i128> {
     shares(record, now).total()
 }
 
-/// The latest expiry of the counter's increments, where zero is the latest of all; `None` if it has no increments.
+/// The latest expiry of the counter's increments, where zero (never) is the latest; `None` if it has no increments.
 pub fn expiry(record: &Record, now: WallTime) -> Option<u64> {
     record.visible(now).map(|version| version.extras.expires_ms).max_by_key(|expires_ms| expires_ms.wrapping_sub(1))
 }
@@ -86,7 +86,7 @@ pub fn increment(record: &mut Record, increment: Increment, owner: &mut impl Own
     let origin = owner.origin();
     let own =
         |record: &Record| record.live().find(|version| version.dot.origin == origin && !is_fold(version)).cloned();
-    // A run keeps its expiry, and a new run joins the longest window.
+    // A run keeps its expiry, and a new run takes the counter's latest expiry.
     let kept = own(record).filter(|own| !own.has_expired(now)).map(|own| own.extras.expires_ms);
     let expires_ms = kept.or_else(|| expiry(record, now)).unwrap_or(expires_ms);
     if record.versions().len() > COUNTER_VERSIONS_MAX {
@@ -145,8 +145,8 @@ pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Result<Option
     }
 }
 
-/// Adds runs under their own names, so that they count once until a fold replaces the names. `None` if the value is
-/// malformed.
+/// Adds the runs from `unobserved`, and returns the new dot. The runs keep their names, so they count once until a fold
+/// replaces the names. `None` if the value is malformed, has no run, or names this owner's origin.
 pub fn merge(record: &mut Record, value: &[u8], expires_ms: u64, owner: &mut impl Owner) -> Option<Dot> {
     let shares = Shares::parse(value).filter(|shares| !shares.runs.is_empty())?;
     let is_foreign = |origin: &Origin| *origin != owner.origin();
@@ -174,7 +174,7 @@ fn fold(record: &mut Record, expires_ms: u64, owner: &mut impl Owner) {
     if let Some((base, total)) = base_of(folds.into_iter()).zip(total) {
         next.runs.insert(base, ShareProgress { last: 1, total });
     }
-    // The base has the beginning of a run that has gone on.
+    // For a run that has continued since, mark the part that is now in the base as deleted, so that it counts once.
     next.deleted = earlier.all_deleted().deleted;
     next.deleted.retain(|origin, _| going_on.keys().any(|run| run.origin == *origin));
     if failpoints::is_planted(PlantedBug::LoseFoldedIncrements) {
@@ -190,7 +190,7 @@ fn base_of<'a>(folds: impl Iterator<Item = &'a Version>) -> Option<Dot> {
     Some(Dot { origin: Origin(hashes.reduce(u64::wrapping_add)?), counter: BASE })
 }
 
-/// A run has ended with its own dot, and a fold has not.
+/// Whether a version is a fold rather than a run. A run's last increment is the version's own dot.
 fn is_fold(version: &Version) -> bool {
     let mut runs = Shares::of([version]).runs.into_iter();
     !runs.any(|(run, progress)| run.origin == version.dot.origin && progress.last == version.dot.counter)

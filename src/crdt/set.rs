@@ -1,6 +1,6 @@
 //! An observed-remove set without tombstones (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012,
 //! section 4). Each add is a version with its own dot, and a remove is a delete of the versions that its client has
-//! observed: a coordinator that observed by itself would take a later add with a late attempt.
+//! observed: if the coordinator chose the versions, a late attempt of the remove could delete a later add.
 
 use std::cmp::max_by_key;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use crate::time::WallTime;
 use crate::version::Dot;
 use crate::version::{Context, Record, Version};
 
-/// The distinct elements, each with the latest expiry of its adds, where zero is the latest of all.
+/// The distinct elements, each with the latest expiry of its adds, where zero (never) is the latest.
 pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
     let mut elements = BTreeMap::new();
     for (element, own) in record.visible(now).filter_map(|add| Some((add.bytes()?, add.extras.expires_ms))) {

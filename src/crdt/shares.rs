@@ -53,7 +53,7 @@ impl Shares {
         *known = (run.counter, progress).max(*known);
     }
 
-    /// The shares of a delete that has observed these.
+    /// Marks all runs as deleted up to their current progress, as a delete that has observed them would.
     #[must_use]
     pub(super) fn all_deleted(mut self) -> Self {
         std::mem::take(&mut self.runs).into_iter().for_each(|(run, progress)| self.delete(run, progress));

@@ -12,7 +12,6 @@ pub enum Reach {
     Nodes,
     /// Clients, and this node.
     Clients,
-    /// Nodes and clients.
     Everyone,
 }
 
@@ -51,12 +50,10 @@ impl Kinds {
         Ok(kinds)
     }
 
-    /// Whether clients may send this kind.
     pub fn are_for_clients(&self, kind: Kind) -> bool {
         self.reach(kind).is_some_and(|reach| reach != Reach::Nodes)
     }
 
-    /// Whether other nodes may send this kind.
     pub fn are_for_nodes(&self, kind: Kind) -> bool {
         self.reach(kind).is_some_and(|reach| reach != Reach::Clients)
     }
@@ -69,6 +66,7 @@ impl Kinds {
         self.answered.get(&kind).map(|declaration| declaration.reach)
     }
 
+    /// Registers a handler. Fails if its kind is reserved, or has a handler already.
     fn answer(&mut self, own: Declaration) -> Result<(), KindError> {
         in_range(own)?;
         match self.answered.insert(own.kind, own) {
@@ -77,6 +75,7 @@ impl Kinds {
         }
     }
 
+    /// Checks that a kind that an extension sends has a handler for the same message type.
     fn ask(&self, own: Declaration) -> Result<(), KindError> {
         in_range(own)?;
         match self.answered.get(&own.kind) {
@@ -97,7 +96,6 @@ fn in_range(own: Declaration) -> Result<(), KindError> {
 /// An error in the message kinds of extensions, which keeps the node from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KindError {
-    /// Two messages have the same kind number.
     #[error(
         "kind {kind:#06x} is used for two messages: {first} of extension {first_extension}, and {second} of extension {second_extension}"
     )]
@@ -165,7 +163,6 @@ fn is_plain(name: &str) -> bool {
         && !name.ends_with('_')
 }
 
-/// An invalid extension name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name has invalid characters or length.
@@ -173,7 +170,6 @@ pub enum NameError {
         "invalid extension name {name:?}: use 1 to {EXTENSION_NAME_LEN_MAX} of a to z, 0 to 9 and single _, starting with a letter"
     )]
     NotPlain { name: String },
-    /// Two extensions have the same name.
     #[error("two extensions have the name {name:?}")]
     Repeated { name: String },
 }

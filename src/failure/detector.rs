@@ -17,7 +17,6 @@ const PHI_STOPPED: f64 = 4.0;
 /// The interval at which the detector compares the latencies of the peers.
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a peer may be silent.
 #[derive(Clone, Copy, Debug)]
 pub struct DetectorOptions {
     /// The time without a reply to replica requests after which a peer is down. Half of this time is enough if the
@@ -51,7 +50,6 @@ pub enum Away {
 pub struct Detector {
     options: DetectorOptions,
     peers: BTreeMap<NodeId, Peer>,
-    /// The time of the last tick.
     ticked: Moment,
     /// The time at which this node last resumed after a pause of its process.
     woke: Moment,
@@ -110,7 +108,7 @@ impl Detector {
         }
     }
 
-    /// Notes a reply, and whether further requests of its class are in flight.
+    /// Notes a reply. `waiting` tells whether further requests of its class are in flight.
     pub fn replied(&mut self, node: NodeId, class: Class, waiting: bool, now: Moment) {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;

@@ -56,6 +56,7 @@ pub fn remote_owners(owners: &[NodeId], layout: &Layout, members: &MemberList) -
         return Vec::new();
     }
     let zones = Vec::from_iter(owners.iter().map(|owner| layout.zone(*owner)));
+    // The round trip from one owner to its nearest majority; `None` if a distance is not published.
     let to_majority = |place: usize| {
         let distances = published(&owners[place])?;
         let mut round_trips = Vec::new();

@@ -103,7 +103,7 @@ impl Monitor {
         }
     }
 
-    /// Sets the members of the layout, each with the process to which this node's link is up.
+    /// Sets the members of the layout, each with the incarnation at the other end of its link; `None` if that is down.
     pub fn set_members(&mut self, members: &BTreeMap<NodeId, Option<IncarnationId>>) {
         self.is_member = members.contains_key(&self.node);
         self.peers.retain(|node, _| members.contains_key(node));
@@ -114,19 +114,19 @@ impl Monitor {
         }
     }
 
-    /// Sets the number of further members, whose links on demand are closed or opening.
+    /// Sets the number of members that are not monitored, because their on-demand links are closed or opening.
     pub fn set_closed(&mut self, members: usize) {
         self.closed = members;
     }
 
-    /// Has a member probed for the next seconds. Other nodes, and this node, are ignored.
+    /// Keeps probing a member for the next seconds. Ignores non-members and this node.
     pub fn watch(&mut self, node: NodeId, concern: Concern, now: Moment) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.watch(concern, now);
         }
     }
 
-    /// Takes the probe of a peer, which gets [`Self::report`] as its reply.
+    /// Records the report in a peer's probe, and watches the nodes that it suspects. The reply is [`Self::report`].
     pub fn on_probe(&mut self, report: Probe, now: Moment) {
         for accused in report.doubts.iter().chain(&report.avoids) {
             self.watch(*accused, Concern::Late, now);
@@ -134,7 +134,8 @@ impl Monitor {
         let Some(peer) = self.peers.get_mut(&report.node) else {
             return;
         };
-        // A probe may have hung in its connection since before the sickness. Only a reply has a known age.
+        // Only a reply may clear a reported sickness: a probe may have hung in its connection since before the
+        // sickness.
         if peer.reports_sickness(now) && report.sickness.is_none() {
             return;
         }
@@ -155,7 +156,7 @@ impl Monitor {
                 peer.measure(now);
             }
             peer.set_report(report, now);
-            // A starved node may be paused again before its next tick, and would only ever see old reports.
+            // Judge now: a starved node may be paused again before its next tick, and would only ever see old reports.
             self.judge_itself(now);
         }
     }
@@ -187,6 +188,7 @@ impl Monitor {
         self.doubts_itself(now) || self.peers.values().any(|peer| peer.needs_tick(now))
     }
 
+    /// This node's delay and sickness, and the peers that it avoids, doubts or reaches: a probe, or the reply to one.
     pub fn report(&self, now: Moment) -> Probe {
         let mut report = Probe {
             node: self.node,
@@ -208,6 +210,8 @@ impl Monitor {
         report
     }
 
+    /// Ranks all nodes by this node's probes, and derives bad links and possible relays from its healthy peers'
+    /// reports.
     pub fn ranking(&self, now: Moment) -> Ranking {
         let mut ranking = Ranking {
             sickness: self.sickness(now),
@@ -267,7 +271,7 @@ impl Monitor {
             if now.since(*self.lagging_since.get_or_insert(now)) >= limit {
                 self.cpu_stalls.count(now);
             }
-            // A paused process is slow to see its syncs end.
+            // Don't blame the disk: a paused process is slow to see its syncs end.
             return;
         }
         self.lagging_since = None;
@@ -296,11 +300,13 @@ impl Monitor {
         if self.lag.get(now) >= limit {
             self.cpu_stalls.count(now);
         } else if self.disk.get(now) >= limit {
-            // A starved process is slow to see its syncs end.
+            // Blame the CPU if the event loop lags too: a starved process is slow to see its syncs end.
             if self.lag.get(now) >= self.tolerance { self.cpu_stalls.count(now) } else { self.disk_stalls.count(now) }
         }
     }
 
+    /// Judges each probe in flight against the jitter of the other links, then updates `slow_since` and
+    /// `cut_off_since`.
     fn judge_links(&mut self, now: Moment) {
         let mut jitters = Vec::new();
         let mut accusers: BTreeMap<NodeId, u32> = BTreeMap::new();
@@ -332,7 +338,8 @@ impl Monitor {
                 let floor = 2 * usual.max(self.lag.get(now)).max(Duration::from_millis(reported_ms.into()));
                 limit = shortened.max(floor).min(limit / 2);
             }
-            // A link on demand may open to a peer that is slow already, whose first round trips would pass for its distance.
+            // Cap the baseline of a suspected peer: an on-demand link may open while that peer is slow already, and its
+            // first round trips would be mistaken for its distance.
             let presumed = if accusers.get(node).is_some_and(|suspicions| *suspicions > 1) { farthest } else { None };
             peer.judge(limit, presumed, self.resumed, now);
         }
@@ -387,13 +394,13 @@ impl Monitor {
         self.disk.get(now).max(self.lag.get(now)) >= self.tolerance / 2
     }
 
-    /// The delay from which a node is an outlier beside others with the delay `usual`.
+    /// The shortest delay that is an outlier if other nodes have the delay `usual`.
     fn limit(&self, usual: Duration) -> Duration {
         self.tolerance.max(OUTLIER_FACTOR * usual)
     }
 
-    /// Whether this node and the peers that pass a test are a majority of the members. A closed link is taken to be like
-    /// most open links, and not like the links that are down: every node keeps trying to reach each member that is down.
+    /// Whether this node and the peers that satisfy `passes` are a majority of the members. Closed on-demand links pass
+    /// if most open links do. They are not taken for down: every node keeps trying to reach each member that is down.
     fn has_majority(&self, passes: impl Fn(&ProbedPeer) -> bool) -> bool {
         let passing = self.peers.values().filter(|peer| passes(peer)).count();
         let open = self.peers.values().filter(|peer| peer.is_linked).count();

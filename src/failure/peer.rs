@@ -15,7 +15,6 @@ const SLOW_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// Whether the link to the peer is up.
     pub(super) linked: bool,
     pub(super) health: Health,
     /// Whether the state has changed since it was last reported.
@@ -115,7 +114,8 @@ impl Peer {
         }
     }
 
-    /// Compares the peer's latency with the latencies of the other peers.
+    /// Marks the peer as slow if its latency is far above the others', and as up again once it is not, after
+    /// `SLOW_MIN`.
     pub(super) fn compare(&mut self, all: &Latencies, now: Moment) {
         let was_slower = matches!(self.health.cause, Cause::Slower { .. });
         let own = self.latency.micros(now);
@@ -133,13 +133,11 @@ impl Peer {
         }
     }
 
-    /// Records the latency of a read.
     pub(super) fn observe(&mut self, latency: Duration, now: Moment) {
         let rare = self.health.state != PeerState::Up;
         self.latency.observe(latency, rare, now);
     }
 
-    /// Notes that a read stopped waiting for the peer.
     pub(super) fn be_late(&mut self, now: Moment) {
         self.late = true;
         self.reads_again_at = now.after(READ_EVERY);

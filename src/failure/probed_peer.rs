@@ -91,8 +91,8 @@ impl ProbedPeer {
         self.probed = now;
     }
 
-    /// Judges the probe in flight. The time before `resumed` does not count, since this node was paused then.
-    /// `presumed` replaces a longer baseline until the first probes have returned.
+    /// Sets `lateness` by how far the probe in flight is over twice the baseline round trip, not counting the time
+    /// before `resumed`, when this node was paused. `presumed` caps the baseline until the first probes have returned.
     pub(super) fn judge(&mut self, tolerance: Duration, presumed: Option<Duration>, resumed: Moment, now: Moment) {
         if !self.is_probing || self.lateness == Lateness::Stalled {
             return;
@@ -112,7 +112,7 @@ impl ProbedPeer {
         }
     }
 
-    /// Whether the probe in flight is doubtful, or its stall is still news.
+    /// Whether the probe in flight is doubtful or stalled, and was sent recently.
     pub(super) fn has_just_stalled(&self, now: Moment) -> bool {
         self.lateness != Lateness::InTime && self.is_fresh(self.probed, now)
     }
@@ -135,7 +135,7 @@ impl ProbedPeer {
         self.lateness = Lateness::InTime;
     }
 
-    /// Takes the round trip of the probe that has just been answered.
+    /// Updates the baseline and the jitter with the round trip of the probe that has just been answered.
     pub(super) fn measure(&mut self, now: Moment) {
         let round_trip = now.since(self.probed);
         let (mut current, mut previous) = self.baselines.unwrap_or((round_trip, round_trip));

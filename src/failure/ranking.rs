@@ -79,8 +79,8 @@ impl Ranking {
         Duration::from_millis(self.round_trips_ms.get(&node).copied().unwrap_or(0).into())
     }
 
-    /// Whether a peer of `node` is in another zone, and at least a millisecond away. Between racks, CPU time is dearer
-    /// than bytes.
+    /// Whether a peer of `node` is in another zone, and at least a millisecond away. Between nearby racks, saving
+    /// traffic is not worth the CPU time.
     pub fn is_remote(&self, layout: &Layout, node: NodeId, peer: NodeId) -> bool {
         !self.round_trip(peer).is_zero() && layout.are_in_different_zones(node, peer)
     }
@@ -91,7 +91,7 @@ impl Ranking {
         if self.bad_links.is_empty() || failpoints::is_planted(PlantedBug::WaitForAnIsolatedOwner) {
             return false;
         }
-        // Of two owners, the other one has no quorum either.
+        // With only two owners, the other one has no quorum either, so neither counts as isolated.
         owners.len() > 2 && owners.iter().all(|other| *other == owner || self.bad_links.contains(&(owner, *other)))
     }
 

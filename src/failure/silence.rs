@@ -28,10 +28,8 @@ pub struct Silence {
     idle_looks: u32,
 }
 
-/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Look {
-    /// Nothing to do.
     Wait,
     /// Send a request that every live peer replies to at once.
     Probe,

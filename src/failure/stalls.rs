@@ -32,6 +32,7 @@ impl Stalls {
         (self.seconds_at(now) & 0xff).count_ones() >= LASTING_SECONDS
     }
 
+    /// The bitmap `seconds`, shifted so that its lowest bit is the second of `now`.
     fn seconds_at(&self, now: Moment) -> u32 {
         let second = |moment: Moment| moment.as_micros() / 1_000_000;
         let passed = second(now).saturating_sub(second(self.last));

@@ -13,11 +13,9 @@ use crate::time::Moment;
 pub enum Cause {
     /// The link is up, and the peer replies in time.
     Replies,
-    /// The link to the peer is down.
     LinkDown,
     /// Requests to the peer are in flight, and the peer replies to none.
     Silent {
-        /// The time without a reply.
         waited: Duration,
         /// Whether the peer's heartbeats have stopped, too.
         unheard: bool,
@@ -26,7 +24,6 @@ pub enum Cause {
     Slower {
         /// The latency of reads from the peer.
         latency: Duration,
-        /// The latency of the other peers.
         others: Duration,
     },
     /// The peer reports itself as sick.
@@ -35,7 +32,6 @@ pub enum Cause {
     SlowLink,
     /// The peer is flapping, and must stay up for a while before it counts as up.
     Unsettled {
-        /// The time for which the peer has to stay up.
         wait: Duration,
     },
 }

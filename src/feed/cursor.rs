@@ -197,7 +197,6 @@ impl Cursor {
         Ok(cursor)
     }
 
-    /// Checks that the cursor's feed still exists.
     pub fn check(&self, scope: &Scope) -> Result<(), RequestError> {
         if failpoints::is_planted(PlantedBug::KeepCursorAfterTruncate) {
             return Ok(());
@@ -239,8 +238,8 @@ impl Cursor {
         Wanted::Entries { after: self.positions(), bytes, wait_ms: 0 }
     }
 
-    /// When the next page leaves out a member's log. `now` is in seconds since 1970, and `grace` is the margin of the
-    /// horizon in seconds.
+    /// The condition under which the next page leaves out a member's log. `now` is in seconds since 1970, and `grace`
+    /// is the margin of the horizon in seconds.
     pub fn skip(&self, member: NodeId, scope: &Scope, now: u32, grace: u32) -> Skip {
         let has_position = match self.witnesses.get(&member) {
             Some(witness) => self.logs.keys().any(|log| log.store() == witness.log.store()),

@@ -32,7 +32,6 @@ impl InheritedEnds {
 
     /// Decodes the value that is stored under [`Self::KEY`].
     pub fn parse(stored: &Bytes) -> Result<Self, DecodeError> {
-        // The message kind only labels a decoding error. A stored value has no kind, so zero stands in.
         let ends: Vec<KnownEnd> = decode_value(stored)?;
         Ok(Self(ends.into_iter().map(|end| (end.id, end)).collect()))
     }

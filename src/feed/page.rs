@@ -47,7 +47,6 @@ pub struct Page {
     index_of: BTreeMap<Bytes, usize>,
 }
 
-/// A key to report.
 #[derive(Clone, Debug, Default)]
 pub struct Changed {
     pub key: Bytes,
@@ -86,7 +85,6 @@ impl Changed {
 }
 
 impl Page {
-    /// An empty page that begins at `cursor`.
     fn after(cursor: &Cursor) -> Self {
         Self { changed: Vec::new(), cursor: cursor.clone(), awaited: Vec::new(), index_of: BTreeMap::new() }
     }

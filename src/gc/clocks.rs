@@ -57,7 +57,6 @@ struct Entry {
     lost: BTreeSet<Origin>,
 }
 
-/// The changes that batches make to the clocks.
 #[derive(Debug, Default)]
 pub struct ClockChange {
     own: VersionVector,
@@ -127,7 +126,6 @@ impl Clocks {
         self.slices.get(&slice).map_or_else(Generation::default, |entry| entry.joined.oldest_open())
     }
 
-    /// The whole clock of a slice.
     pub fn of(&self, slice: SliceId) -> SliceClock {
         let entry = self.slices.get(&slice);
         let mut clock = entry.map_or_else(SliceClock::default, |entry| entry.joined.clone());
@@ -168,7 +166,8 @@ impl Clocks {
         }
     }
 
-    /// Notes that the slice has lost a record, which may have held any dot. `origin` is the shard's current origin.
+    /// Resets the clock of a slice that has lost a record, which may have held any dot. From now on the clock excludes
+    /// the shard's origins so far, including the current `origin`.
     pub fn lose(&mut self, slice: SliceId, origin: Origin) {
         self.origins.insert(origin);
         let entry = Entry { joined: SliceClock::default(), lost: self.origins.clone() };

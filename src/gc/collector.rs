@@ -70,8 +70,8 @@ impl Collector {
         &self.watermark
     }
 
-    /// Follows the slices of this node and their holders. A slice that moves starts over in each phase of the layout
-    /// change. Returns true if the GC watermark may have changed.
+    /// Updates this node's slices and their holders from the layout. A slice that moves restarts its GC round in each
+    /// phase of the layout change. Returns true if the GC watermark may have changed.
     pub fn follow(&mut self, ring: &Ring, list: &MemberList) -> bool {
         let view = ring.layout().view();
         let former_holders = ring.former_holders(list).map(|former| former.node);
@@ -99,8 +99,9 @@ impl Collector {
 
     /// Notes the origins that must be closed before some records of these slices can be purged or pruned.
     ///
-    /// A small cluster closes an origin in all slices, whose clocks so stay equal, and are sent only once. A large cluster
-    /// must not: the rounds of another slice may not ask the origin's node, which may use the origin, and get the slice.
+    /// A small cluster closes an origin in all slices, so that their clocks stay equal and are sent only once. A large
+    /// cluster must not: the rounds of another slice may never ask the origin's node, which may still use the origin,
+    /// and may gain that slice later.
     pub fn await_origins(&mut self, awaited: BTreeSet<(SliceId, Origin)>) {
         if self.is_large {
             for (slice, origin) in awaited {
@@ -114,7 +115,8 @@ impl Collector {
         }
     }
 
-    /// Notes a finished exchange, which must not overlap the previous exchange. Call [`follow`](Self::follow) first.
+    /// Advances the GC rounds by a finished exchange, which must not overlap the previous one. Returns `None` if no
+    /// round has ended. Call [`follow`](Self::follow) first.
     pub fn exchanged(
         &mut self,
         (ring, list): (&Ring, &MemberList),

@@ -127,7 +127,7 @@ impl CopyCheck {
         }
     }
 
-    /// Notes that a peer whose store has this state has told its generation.
+    /// Notes that a peer has reported its generation. The report counts only if the peer's store is complete.
     pub fn hear_generation(&mut self, state: RebuildState) {
         self.has_heard_generation |= state == RebuildState::Complete;
     }
@@ -142,7 +142,7 @@ impl CopyCheck {
         !self.awaited_seeds.is_empty()
     }
 
-    /// Notes that the node itself has replied at the address of a seed.
+    /// Stops waiting for a seed whose address has turned out to be this node's own.
     pub fn note_own_seed(&mut self, address: &str) {
         self.awaited_seeds.remove(address);
     }
@@ -194,6 +194,8 @@ impl CopyCheck {
         Ok(())
     }
 
+    /// For a store that was rolled back: fails if it is outdated by a row of the module's table. `current` is the
+    /// peer's generation.
     fn check_rollback(
         &mut self,
         store: &StoreState,
@@ -214,7 +216,8 @@ impl CopyCheck {
         Ok(())
     }
 
-    /// An incomplete store has decided nothing: the empty store of a sole founder waits for the cluster's layout.
+    /// Whether this node is the only member of its layout, and has not voted to confirm an open growth. An incomplete
+    /// store has decided nothing: the empty store of a sole founder waits for the cluster's layout.
     fn decides_alone(&self, store: &StoreState, layout: &LayoutState) -> bool {
         if failpoints::is_planted(PlantedBug::AdmitTheCopyOfASingleNode) {
             return false;

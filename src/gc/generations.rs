@@ -10,7 +10,7 @@ use super::SliceClocks;
 use crate::layout::Layout;
 use crate::version::Generation;
 
-/// The origins for each owner of a slice that fill a generation: at most as many rolling restarts.
+/// A generation is full at this many origins for each owner of a slice: after at most as many rolling restarts.
 pub const GENERATION_ORIGINS: u16 = 12;
 
 /// The oldest generation that stays open while a shard uses `in_use`.

@@ -37,7 +37,7 @@ enum Closable {
 }
 
 impl Closable {
-    /// Whether an origin that a shard uses keeps these origins open.
+    /// Whether a shard that uses the origin `in_use` prevents this closing.
     fn is_blocked_by(self, in_use: Origin) -> bool {
         match self {
             Self::Origin(origin) => origin == in_use,
@@ -53,7 +53,6 @@ impl Closable {
     }
 }
 
-/// The origins that will be closed.
 #[derive(Debug, Default)]
 pub struct OriginClosing {
     /// The origins of this node's shards. If their nonces change, a shard may have lost a record.

@@ -56,7 +56,6 @@ impl SliceClock {
         }
     }
 
-    /// Adds everything that another clock covers.
     pub fn join(&mut self, other: &Self) {
         self.close_before(other.oldest_open);
         other.dots().for_each(|dot| self.cover(dot));

@@ -83,7 +83,6 @@ enum Outcome {
 }
 
 impl GcRounds {
-    /// Starts without slices.
     pub fn new(max_write_age: Duration) -> Self {
         Self { max_write_age, slices: BTreeMap::new(), reported: BTreeMap::new(), stands_in: BTreeMap::new() }
     }
@@ -118,7 +117,8 @@ impl GcRounds {
         self.slices.keys().copied()
     }
 
-    /// Notes the end of an exchange that began at `began`, and after the end of the previous exchange.
+    /// Advances each slice's round by a finished exchange, starts the missing rounds, and returns the ended ones.
+    /// `began` must be after the end of the previous exchange.
     pub fn exchanged(&mut self, peer: NodeId, began: Moment, mut exchanged: Exchanged) -> EndedRounds {
         let mut ended = EndedRounds::default();
         for (slice, own) in &mut self.slices {
@@ -147,7 +147,8 @@ impl GcRounds {
 }
 
 impl SliceRound {
-    /// Takes at most one step beyond the grace period, since the exchanges must begin after the last holder's reply.
+    /// Advances the round by a finished exchange with `peer`. The exchange that ends `Asking` does not count for
+    /// `Exchanging`, whose exchanges must begin after the last holder's reply.
     fn advance(&mut self, slice: SliceId, peer: NodeId, began: Moment, exchanged: &Exchanged) -> Outcome {
         let Some((_, step)) = &mut self.round else {
             return Outcome::Pending;
@@ -210,7 +211,6 @@ pub(crate) fn is_below_watermark(gc_watermark: &SliceClocks, key: &StoredKey, re
 pub struct KeptTombstone {
     pub node: NodeId,
     pub others: Vec<NodeId>,
-    /// The slice of the tombstone's key.
     pub slice: SliceId,
     /// The owner's clock of the slice.
     pub clock: SliceClock,
@@ -237,6 +237,7 @@ impl GcRounds {
         first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
     }
 
+    /// A wait for each owner whose last known clock does not cover the tombstone's history.
     fn clocks_below(&self, tombstone: &KeptTombstone) -> Vec<TombstoneWait> {
         let unknown = SliceClock::default();
         let reported = |owner: &NodeId| Some(&**self.reported.get(owner)?.get(&tombstone.slice)?);

@@ -40,13 +40,7 @@ pub enum Cause {
     /// A node was force-removed, and is still in the layout.
     RemovedOwner { node: NodeId },
     /// The open layout change waits for a node that is down or force-removed.
-    ChangeWaits {
-        node: NodeId,
-        /// The epoch of the change.
-        epoch: u64,
-        /// Whether the node was force-removed.
-        is_removed: bool,
-    },
+    ChangeWaits { node: NodeId, epoch: u64, is_removed: bool },
     /// A node is rebuilding its store from the other owners.
     Rebuilding { node: NodeId },
     /// The free disk space of a node is below a watermark.
@@ -81,7 +75,7 @@ pub enum Cause {
     ExtensionMissing { node: NodeId, extension: String },
     /// A node can't resolve abandoned transactions, whose keys stay blocked.
     StuckTransactions { node: NodeId, transactions: u64 },
-    /// A notice: the single founder of a cluster that has grown could not tell an old snapshot of its own directory.
+    /// A notice: the sole founder of a grown cluster has no seed, so it would not detect a start from an old snapshot.
     FounderLacksSeed { node: NodeId },
     /// A notice: a bucket refuses puts.
     OverQuota { bucket: String },
@@ -100,7 +94,6 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Describes the cause, with its numbers.
     pub fn message(&self) -> String {
         match self {
             Self::NoQuorum { partitions, of_partitions, buckets } => {
@@ -172,7 +165,6 @@ impl Cause {
         }
     }
 
-    /// The action that an operator can take.
     pub fn advice(&self) -> &'static str {
         match self {
             Self::NoQuorum { .. } => "Fix the other causes: requests for these keys fail, or miss stored values.",

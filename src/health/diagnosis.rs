@@ -33,7 +33,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     causes
 }
 
-/// The states that an operator has chosen and should not forget.
+/// The findings that an operator should know of, but that don't change the verdict.
 pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     let mut versions = BTreeMap::<_, Vec<_>>::new();
     seen.statuses.iter().for_each(|status| versions.entry(status.version.clone()).or_default().push(status.node));
@@ -96,7 +96,7 @@ fn missing_extensions(seen: &Observations<'_>) -> Vec<Cause> {
     notices
 }
 
-/// An absent node without data is no problem, unless a layout change waits for it.
+/// The problem that a silent or removed member causes; none if it has no data and no layout change waits for it.
 fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
     let (node, is_removed) = (member.node, member.state == MemberState::Removed);
     if seen.cluster.waits_for.contains(&node) {
@@ -112,14 +112,14 @@ fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
 fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause> {
     let (node, mut causes) = (status.node, of_files(status));
     let from = unreachable_from(seen, status);
-    // Peers take a node for down if it answers no write, which is no fault of the network.
+    // Don't blame the network for a sick disk or CPU: peers also mark a node as down if it answers no write.
     if !from.is_empty() && !status.sickness.is_some_and(Sickness::is_local) {
         causes.push(Cause::Unreachable { node, from });
     }
     if let Some(sickness) = confirmed_sickness(seen, status) {
         causes.push(Cause::Sick { node, sickness });
     }
-    // A new store that lacks nothing is complete once it has heard of all owners. If one is down, that is the cause.
+    // A rebuild that lacks no slice only waits to hear from all owners. If one is down, that is reported instead.
     let all_are_up = || seen.data_nodes().into_iter().all(|other| seen.is_up(other));
     if status.lacks_slices() || status.rebuild.is_some() && all_are_up() {
         causes.push(Cause::Rebuilding { node });

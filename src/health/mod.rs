@@ -48,7 +48,6 @@ pub struct Health {
     pub nodes: usize,
     /// How many of `nodes` have replied to the health check.
     pub nodes_up: usize,
-    /// The problems, each listed once.
     pub causes: Vec<Cause>,
     /// The facts that don't change the verdict, such as mixed versions.
     pub notices: Vec<Cause>,
@@ -115,6 +114,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     vec![Cause::NoQuorum { partitions: partitions.len(), of_partitions: seen.ring.owners.len(), buckets }]
 }
 
+/// Which reachable nodes are up, can serve reads (no missing slices), and can serve writes (disk not full or hung).
 fn serving(seen: &Observations<'_>) -> Serving {
     let mut serving = Serving { counts_fallbacks: true, ..Serving::default() };
     for status in seen.statuses.iter().filter(|status| !is_cut_off(seen, status)) {

@@ -11,7 +11,6 @@ use crate::node::NodeId;
 pub struct Observations<'a> {
     /// The members, and the open layout change.
     pub cluster: &'a ClusterDescription,
-    /// The owners of the partitions.
     pub ring: &'a RingDescription,
     /// The bucket policies, whose consistency levels decide whether keys are available.
     pub buckets: &'a [Bucket],
@@ -73,6 +72,7 @@ pub(super) fn is_cut_off(seen: &Observations<'_>, target: &StatusDescription) ->
     others.peek().is_some() && others.all(|peer| misses(peer, target))
 }
 
+/// Whether `observer` has seen `target` as down for at least `GRACE_MS`, while both were running.
 fn misses(observer: &StatusDescription, target: &StatusDescription) -> bool {
     let both_up_ms = observer.uptime_ms.min(target.uptime_ms);
     observer.peers.iter().any(|peer| {

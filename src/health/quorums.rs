@@ -44,7 +44,7 @@ impl<'a> Quorums<'a> {
 
     /// The partitions in which a get or a put of the bucket fails, for the clients of some zone.
     pub(super) fn failing_partitions(&mut self, bucket: &Bucket) -> Vec<usize> {
-        // Only an override can be refused.
+        // `quorum` below refuses only a request's overrides, so it can't fail with the default options.
         let keyspace = bucket.keyspace();
         let (lists, n) = self.ring.preference_lists(keyspace);
         // The ring is that of the newest epoch, whose n a bucket has only once the new owners serve reads.
@@ -69,6 +69,8 @@ impl<'a> Quorums<'a> {
         failing
     }
 
+    /// Simulates a read or a write of one partition, and returns whether it gets its quorum. `others` are the
+    /// fallbacks.
     fn is_met(&self, quorum: &Quorum, access: Access, (owners, others): (&[NodeId], &[NodeId]), zones: &Zones) -> bool {
         let Serving { up, reading, writing, counts_fallbacks } = &self.serving;
         let (able, level, required, of_owners, is_sloppy) = if access == Access::Read {

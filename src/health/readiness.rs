@@ -42,7 +42,7 @@ impl Readiness {
         if self.shard_silence >= Duration::from_millis(BLOCKED_MS) {
             return Err("a shard is blocked");
         }
-        // A node with a new disk learns only from the members that it has left.
+        // A node with a new disk has no metadata: only the members' refusals tell it that it was decommissioned.
         if self.has_left || (self.is_shut_out && !self.reaches_a_member) {
             return Err("it is decommissioned: stop it, or let it join again");
         }
@@ -79,8 +79,8 @@ impl Readiness {
     }
 }
 
-/// Whether a node reaches a majority of the owners of any slice of the DynamoDB tables; true if there is no table. All
-/// tables are linearizable, so any other node can serve no item.
+/// Whether a node reaches a majority of the owners of at least one slice of the DynamoDB tables; true if there is no
+/// table. Otherwise the node can serve no item, since all tables are linearizable.
 pub fn reaches_tables(ring: &Ring, is_up: impl Fn(NodeId) -> bool) -> bool {
     let Ok(tables) = ring.bucket(TABLES_BUCKET) else {
         return true;

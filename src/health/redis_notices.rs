@@ -28,7 +28,7 @@ pub struct RedisNotices {
 pub struct CommandCounts(BTreeMap<String, (u64, Moment)>);
 
 impl CommandCounts {
-    /// Returns whether this is the first time for the command.
+    /// Counts one occurrence of a command. Returns whether it is the first.
     pub fn note(&mut self, command: &str, now: Moment) -> bool {
         let (count, last) = self.0.entry(command.to_owned()).or_default();
         *count += 1;

@@ -48,7 +48,7 @@ pub(super) fn differences(statuses: &[StatusDescription]) -> Vec<Cause> {
     causes
 }
 
-/// While the secret changes, the values differ, and it is enough that every node accepts the secrets that sign.
+/// Whether every node accepts every node's signing secret. That is enough while the secret is being rotated.
 fn accept_each_other(secrets: &BTreeMap<String, Vec<NodeId>>) -> bool {
     let mut signing = secrets.keys().filter_map(|digests| digests.split(AND).next());
     signing.all(|digest| secrets.keys().all(|accepted| accepted.contains(digest)))

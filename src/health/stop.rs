@@ -33,6 +33,7 @@ impl StopVerdict {
         let able: BTreeSet<NodeId> =
             others.filter(|status| serves(seen, status, node)).map(|status| status.node).collect();
         let serving = Serving { up, reading: able.clone(), writing: able.clone(), counts_fallbacks: false };
+        // The buckets that the stop would leave without a quorum: now (`short`), and even with all others up (`never`).
         let short = buckets_without_quorum(seen.ring, seen.buckets, node, serving);
         let never = buckets_without_quorum(seen.ring, seen.buckets, node, all_but(seen.ring, node));
         let mut reasons = Vec::new();

@@ -9,7 +9,6 @@ use crate::time::WallTime;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HintCounts(BTreeMap<NodeId, OwnerHints>);
 
-/// The hints for one owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OwnerHints {
     pub hints: u64,
@@ -44,7 +43,6 @@ impl HintCounts {
         self.0.iter().map(|(owner, hints)| (*owner, *hints))
     }
 
-    /// The bytes of all hints.
     pub fn bytes(&self) -> u64 {
         self.0.values().map(|own| own.bytes).sum()
     }

@@ -36,7 +36,6 @@ impl HintQuota {
         }
     }
 
-    /// Whether a hint fits the quota.
     pub fn has(&self, owner: NodeId, bytes: usize) -> bool {
         let of_owner = self.of_owners.get(&owner).unwrap_or(&self.of_owner);
         bytes as u64 <= self.in_all.min(*of_owner)

@@ -28,7 +28,6 @@ struct Deliveries {
 }
 
 impl HintStats {
-    /// Stores the counts of a new scan.
     pub fn counted(&mut self, counts: HintCounts, now: Moment) {
         self.counts = counts;
         self.counted = Some(now);
@@ -64,7 +63,6 @@ impl HintStats {
         }
     }
 
-    /// The current stats, by owner.
     pub fn describe(&self, node: NodeId, now: Moment, wall: WallTime) -> HintsDescription {
         let counted = self.counts.owners().map(|(owner, _)| owner);
         let owners: BTreeSet<_> = counted.chain(self.deliveries.keys().copied()).collect();
@@ -76,6 +74,7 @@ impl HintStats {
         }
     }
 
+    /// One owner's stats. The remaining hints are estimated as the last scan's count minus the deliveries since.
     fn of(&self, owner: NodeId, now: Moment, wall: WallTime) -> HintsForOwner {
         let (counted, none) = (self.counts.of(owner), Deliveries::default());
         let deliveries = self.deliveries.get(&owner).unwrap_or(&none);
@@ -114,7 +113,6 @@ pub struct HintScan {
 }
 
 impl HintScan {
-    /// The next range to read.
     pub fn range(&self) -> Range {
         Range {
             family: Family::Hints,

@@ -96,13 +96,15 @@ impl MetadataDelta {
     }
 }
 
-/// The policies of thousands of tables take megabytes. Two histories with the same revision differ in the outline
-/// too: in their lineages, the random ids of their commands, or the backups that they restore.
+/// Hashes an epoch with only the ids of its buckets, since the policies of thousands of tables take megabytes. Two
+/// histories with the same revision differ in `outline` too: in their lineages, the random ids of their commands, or
+/// the backups that they restore.
 fn checksum(outline: &Epoch, buckets: &[Bucket]) -> u64 {
     let ids = Vec::from_iter(buckets.iter().map(|bucket| bucket.id));
     xxh3_64(&encode_stored(&(outline, ids)))
 }
 
+/// Encodes `new` as runs of items kept from `old`, and new items.
 fn pieces<T: Clone + PartialEq>(mut old: &[T], new: &[T]) -> Vec<Piece<T>> {
     let mut pieces = Vec::new();
     for item in new {
@@ -119,6 +121,7 @@ fn pieces<T: Clone + PartialEq>(mut old: &[T], new: &[T]) -> Vec<Piece<T>> {
     pieces
 }
 
+/// The inverse of `pieces`; `None` if the pieces don't fit `old`.
 fn joined<T: Clone>(mut old: &[T], pieces: &[Piece<T>]) -> Option<Vec<T>> {
     let mut new = Vec::new();
     for piece in pieces {

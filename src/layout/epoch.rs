@@ -13,7 +13,6 @@ use crate::keyspace::{Keyspace, Replication};
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
 
-/// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutMember {
     pub node: NodeId,
@@ -131,7 +130,6 @@ impl Epoch {
         next
     }
 
-    /// The size of a majority of the members.
     pub fn majority(&self) -> usize {
         self.members.len() / 2 + 1
     }
@@ -164,7 +162,7 @@ impl Value for Epoch {
         own == other || self.replaces(accepted) && may_be_followed()
     }
 
-    /// A voter keeps the last ordinary layout, and the last layout that begins a lineage.
+    /// A layout replaces only one of its own kind: a voter keeps the last ordinary layout, and the last new lineage.
     fn replaces(&self, accepted: &Self) -> bool {
         self.lineage.fork_count() == accepted.lineage.fork_count()
     }

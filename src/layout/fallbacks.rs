@@ -20,7 +20,7 @@ const FALLBACKS_MAX: usize = 8;
 type ZoneMembers<'a> = BTreeMap<&'a str, Vec<NodeId>>;
 
 impl Epoch {
-    /// The first epoch of a cluster that has this `cluster.founding_version`, which may be older than any that a node runs.
+    /// The first epoch of a cluster with the `cluster.founding_version` `version`, which may be older than any node's.
     pub fn founded(members: Vec<LayoutMember>, partition_bits: u8, version: u16) -> Self {
         let mut epoch = Self::first(members, partition_bits);
         // An empty node of a cluster that was founded by release 1.0 must compute the owners that its peers have.
@@ -40,7 +40,7 @@ impl Epoch {
         self.fallbacks.is_some()
     }
 
-    /// The bound on the fallbacks of partitions with this many owners; `None` if it would leave out no member.
+    /// The number of fallbacks for a partition with this many owners; `None` if the cluster is small enough to use all.
     pub(crate) fn fallbacks_beside(&self, owners: usize) -> Option<u8> {
         let fallbacks = self.zone_members().len().clamp(FALLBACKS_MIN, FALLBACKS_MAX);
         let is_large = self.members.len() > owners + fallbacks;

@@ -10,7 +10,7 @@ use crate::node::NodeId;
 /// How a layout relates to the last growth of another layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Descent {
-    /// The layout has the growth, and has its outcome if the other layout has.
+    /// The layout includes the growth, and its outcome too if the other layout knows the outcome.
     Knows,
     /// The layout is from before the growth, or from before its outcome.
     Precedes,
@@ -21,7 +21,7 @@ pub enum Descent {
 impl Epoch {
     /// The growths of an epoch that is committed after `former`.
     pub(super) fn growths_after(&self, former: &Self, committed_ms: u64) -> Vec<Growth> {
-        // A commit follows a stable layout.
+        // Only a stable layout can be followed by a commit, so an open growth has been confirmed.
         let mut growths = former.growths_ended_as(GrowthOutcome::Confirmed);
         if let [only] = &former.members[..]
             && self.members.iter().any(|member| member.node != only.node)

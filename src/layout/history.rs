@@ -12,7 +12,8 @@ use crate::node::NodeId;
 use crate::time::WallTime;
 
 impl Epoch {
-    /// Records the commit in the history. If two nodes propose equal plans, only the chosen plan's record is kept.
+    /// Appends this epoch's commit, made at the node `through`, to the history and the growths of `former`. If two
+    /// nodes propose equal plans, only the chosen plan's record is kept.
     #[must_use]
     pub fn committed(
         mut self,

@@ -27,7 +27,6 @@ impl Epoch {
         }
     }
 
-    /// The replication factor of a keyspace.
     pub fn n(&self, keyspace: Keyspace) -> u8 {
         match self.keyspaces.get(&keyspace) {
             Some(layout) => layout.replication.n(),
@@ -43,7 +42,7 @@ impl Epoch {
         }
     }
 
-    /// The owners that the claim has chosen for a slice. A bucket that was created since with a larger n has more.
+    /// The owners that the claim has chosen for a slice. They are fewer than n if a later bucket has a larger n.
     pub fn claimed_owners(&self, partition: usize, keyspace: Keyspace) -> &[NodeId] {
         if let Some(layout) = self.keyspaces.get(&keyspace)
             && let Some(owners) = layout.owners.get(partition)
@@ -82,7 +81,7 @@ impl PreferenceLists {
         Self { shared: epoch.with_fallbacks(&epoch.owners), changed }
     }
 
-    /// The lists of all partitions of a keyspace, and the most owners in each list.
+    /// The preference lists of a keyspace by partition, and how many nodes at the front of each are owners, at most.
     #[inline]
     pub(super) fn of_keyspace(&self, keyspace: Keyspace) -> (&[PreferenceList], u8) {
         match self.changed.get(&keyspace) {
@@ -92,7 +91,7 @@ impl PreferenceLists {
         }
     }
 
-    /// The list of one slice, and the most owners in it.
+    /// The preference list of a slice, and how many nodes at its front are owners, at most.
     #[inline]
     pub(super) fn of(&self, partition: PartitionId, keyspace: Keyspace) -> (&PreferenceList, u8) {
         let (lists, owners) = self.of_keyspace(keyspace);

@@ -32,7 +32,6 @@ impl Lineage {
         self.0.last().map_or(0, |fork| fork.id)
     }
 
-    /// The number of forks.
     pub fn fork_count(&self) -> usize {
         self.0.len()
     }
@@ -42,8 +41,8 @@ impl Lineage {
         self.0.iter().map(|fork| fork.id).collect()
     }
 
-    /// Whether a node of this lineage must stop after the lineage with the ids `other` has force-removed the node. The
-    /// node keeps running if its own lineage has forked separately.
+    /// Whether the lineage with the fork ids `other` equals or descends from this one. Only then must a node of this
+    /// lineage stop when `other` has force-removed it.
     pub fn ends_for(&self, other: &[u64]) -> bool {
         other.starts_with(&self.ids())
     }
@@ -58,7 +57,6 @@ impl Lineage {
         self.0.iter().flat_map(|fork| &fork.lost).copied()
     }
 
-    /// Whether a fork of this lineage has force-removed a node.
     pub fn has_lost(&self, node: NodeId) -> bool {
         self.lost().any(|lost| lost == node)
     }

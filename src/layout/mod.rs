@@ -48,13 +48,12 @@ pub use shared_buckets::SharedBuckets;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutState {
     pub epoch: Epoch,
-    /// The phase of the layout change.
     pub phase: Phase,
     /// The previous epoch, until the phase is stable.
     pub former: Option<Epoch>,
 }
 
-/// How far the layout of a node has come.
+/// The version of a node's layout, by which a peer tells what the node lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutMark {
     pub lineage: u64,
@@ -90,7 +89,6 @@ impl LayoutState {
         encode_stored(self)
     }
 
-    /// Decodes a stored layout.
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
         decode_stored(bytes)
     }
@@ -132,7 +130,7 @@ impl LayoutState {
         if epoch.number == self.epoch.number {
             return Self { epoch, ..self.clone() };
         }
-        // The old owners still have all data.
+        // A cancellation is stable at once, since the old owners still have all data.
         let phase = if epoch.is_cancellation() { Phase::Stable } else { Phase::Announced };
         Self { epoch, phase, former: Some(self.epoch.clone()) }.in_phase(phase)
     }
@@ -204,7 +202,6 @@ impl Layout {
         &self.state
     }
 
-    /// The epoch, and the phase of its layout change.
     pub fn view(&self) -> View {
         self.state.view()
     }
@@ -229,12 +226,11 @@ impl Layout {
         self.members.get(self.members.binary_search_by_key(&node, |member| member.node).ok()?)
     }
 
-    /// The number of partitions.
     pub fn partitions(&self) -> usize {
         self.lists.shared.len()
     }
 
-    /// The preference list of a slice in the newest epoch, and the most owners at its front.
+    /// A slice's preference list in the newest epoch, and how many nodes at its front are owners, at most.
     pub fn preference_list(&self, partition: PartitionId, keyspace: Keyspace) -> (&PreferenceList, u8) {
         self.lists.of(partition, keyspace)
     }
@@ -244,7 +240,7 @@ impl Layout {
         &self.lists.shared
     }
 
-    /// The preference list of every partition of a keyspace in the newest epoch, and the most owners in each list.
+    /// Like `preference_list`, for all partitions of a keyspace.
     pub fn preference_lists_of(&self, keyspace: Keyspace) -> (&[PreferenceList], u8) {
         self.lists.of_keyspace(keyspace)
     }
@@ -369,7 +365,6 @@ fn first_of(list: &PreferenceList, n: u8) -> &[NodeId] {
     &list[..usize::from(n).min(list.len())]
 }
 
-/// A layout shared by replicas and coordinators.
 pub type SharedLayout = Arc<Layout>;
 
 mod metadata;

@@ -39,6 +39,7 @@ impl Placement {
         let readers = settled.readers();
         let new = joint.iter().filter(|node| !readers.contains(node));
         let owners: Vec<_> = readers.iter().chain(new).copied().collect();
+        // Both epochs have the same owners.
         if owners.len() == readers.len() && joint.len() == readers.len() {
             return settled;
         }
@@ -72,8 +73,7 @@ impl Placement {
         self.readers + self.lost
     }
 
-    /// Adds a node that holds the key. A node that is not an owner gets the first place after the owners, even if the
-    /// node is no longer a member.
+    /// Makes `node`, which holds the key, the first fallback unless it is an owner, even if it is no longer a member.
     #[must_use]
     pub fn held_by(mut self, node: NodeId) -> Self {
         if !self.owners().contains(&node) {

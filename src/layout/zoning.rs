@@ -60,6 +60,7 @@ impl Zoning {
     }
 }
 
+/// Numbers the zones, and returns each node's number; empty if there is only one zone.
 fn numbers(names: BTreeMap<NodeId, &str>) -> Numbers {
     let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
     for name in names.values() {

@@ -52,13 +52,14 @@ pub fn cursor_at(bucket: &Bucket, hash: KeyHash, partition_bits: u8) -> Bytes {
 pub fn hash_after(cursor: &Bytes, partition_bits: u8) -> Option<u64> {
     let Cursor { partition, after, .. } = Cursor::decode(cursor).ok()?;
     match StoredKey::parse(after) {
+        // A position from `cursor_at` (bucket 0, empty key) lies before the keys with its hash.
         Ok(key) => key.hash().0.checked_add((!key.key().is_empty() || key.bucket().0 > 0).into()),
+        // No stored key: the cursor is at the start of its partition.
         Err(_) => u64::from(partition).checked_shl(64 - u32::from(partition_bits)),
     }
 }
 
 impl Cursor {
-    /// The start of a bucket.
     pub(super) fn start(bucket: BucketId) -> Self {
         Self { bucket, partition: 0, after: Bytes::new() }
     }
@@ -113,8 +114,8 @@ impl Cursor {
         bytes.freeze()
     }
 
-    /// In place of another bucket's key, whose length a sealed cursor would show, the position behind all keys with
-    /// that hash in that bucket.
+    /// The stored key to encode. A sealed cursor would reveal the length of another bucket's key, so such a key is
+    /// replaced by the position after all keys with its hash in its bucket.
     fn position(&self) -> Bytes {
         match StoredKey::parse(self.after.clone()) {
             Ok(key) if key.bucket() != self.bucket && !key.key().is_empty() => {
@@ -125,7 +126,7 @@ impl Cursor {
         }
     }
 
-    /// Moves past a key, or to the next partition. Returns false after the last possible partition.
+    /// Moves past the key `through`, or to the next partition if it is empty. Returns false if no partition can follow.
     pub(super) fn advance(&mut self, through: Bytes) -> bool {
         if !through.is_empty() {
             self.after = through;

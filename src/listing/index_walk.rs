@@ -76,6 +76,7 @@ impl IndexWalk {
         Ok(())
     }
 
+    /// The name to list for a key: its common prefix through the next delimiter (true), or else the key itself (false).
     fn name_of(&self, key: Bytes) -> (Bytes, bool) {
         let (delimiter, skipped) = (&self.scan.delimiter, self.scan.prefix_len as usize);
         let rest = key.get(skipped..).filter(|_| !delimiter.is_empty());
@@ -96,12 +97,12 @@ impl ReplicaScan {
         self.from <= key && self.until.as_ref().is_none_or(|until| key < until)
     }
 
-    /// The end of the range at which the scan goes on.
+    /// The bound at which the scan continues: `from`, or `until` in reverse.
     pub(super) fn bound(&self) -> Bytes {
         if self.reverse { self.until.clone().unwrap_or_default() } else { self.from.clone() }
     }
 
-    /// Moves the range on to a bound, and never back.
+    /// Advances the range to `bound` in the scan's direction; never widens the range.
     pub(super) fn narrow(&mut self, bound: Bytes) {
         if !self.reverse {
             self.from = bound.max(self.from.clone());

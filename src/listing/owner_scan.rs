@@ -22,7 +22,6 @@ pub struct OwnerScan {
 }
 
 impl OwnerScan {
-    /// The request for keys of a bucket in this keyspace.
     pub fn new(list: ReplicaList, keyspace: Keyspace) -> Self {
         Self { list, keyspace }
     }
@@ -45,7 +44,8 @@ impl OwnerScan {
         Range { selection, ..Range::of_records(from, until, limit, RANGE_BYTES_MAX) }
     }
 
-    /// The reply for the entries read.
+    /// The bucket's keys among the entries read, each with whether it is live. `through` is the last key examined, or
+    /// empty at the end of the slice.
     pub fn answer(&self, view: View, read: RangeRead, now: WallTime) -> ReplicaListed {
         let limit = (self.list.limit as usize).max(1);
         let mut listed = ReplicaListed { view, keys: Vec::new(), through: Bytes::new() };
@@ -68,7 +68,7 @@ impl OwnerScan {
         listed
     }
 
-    /// Refuses to list keys that expire without a time.
+    /// Fails if the time is unknown and a record of the bucket has an expiry.
     pub fn check_time(&self, read: &RangeRead, now: WallTime) -> Result<(), RequestError> {
         let unverified = read.entries.iter().filter(|(key, _)| now == WallTime::UNKNOWN && self.is_of_bucket(key));
         unverified.filter_map(|(_, record)| Record::decode(record).ok()).try_for_each(|record| record.check_time(now))

@@ -93,7 +93,8 @@ impl ScanPage {
             .collect()
     }
 
-    /// The names up to the bound that every reply has reached.
+    /// Merges the replies into a page: the keys and common prefixes up to the bound that every reply has reached, and a
+    /// cursor if more may follow.
     pub fn finish(mut self) -> Scanned {
         let mut page = Scanned { incomplete: self.incomplete(), ..Scanned::default() };
         let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
@@ -132,7 +133,7 @@ fn cursor_head(request: &ReplicaScan) -> [u8; CURSOR_HEAD_LEN] {
     [if request.reverse { REVERSE } else { FORWARD }, a, b, c, d]
 }
 
-/// The bound of a cursor from another bucket or direction would omit keys in silence.
+/// The bound in a cursor. Refuses a cursor of another bucket or direction, which would silently omit keys.
 fn bound_of(cursor: &Bytes, request: &ReplicaScan) -> Result<Bytes, CursorError> {
     let wanted = cursor_head(request);
     match cursor.first_chunk() {

@@ -33,11 +33,11 @@ pub struct Listing {
     reads: VecDeque<RangeQuorum>,
     /// The requests that [`Self::step`] has yet to return.
     asks: VecDeque<(NodeId, ReplicaList)>,
-    /// The round trip to each peer, by which a hedge waits longer.
+    /// The round-trip time to each peer, which is added to the hedge delay.
     round_trips_ms: BTreeMap<NodeId, u32>,
     /// Slow owners. The listing asks a slow owner last, and does not rely on the owner until it replies.
     slow: BTreeSet<NodeId>,
-    /// The partitions that this page has read with one request, and their keys.
+    /// The number of partitions that this page has read whole with one request, and the number of their keys.
     sample: (usize, usize),
     began: Moment,
     /// The time after which this page starts to read no further key range.
@@ -50,7 +50,6 @@ pub struct Listing {
     done: bool,
 }
 
-/// The next step of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListingStep {
     /// Ask this owner; the reply or failure goes to [`Listing::answered`].
@@ -61,7 +60,6 @@ pub enum ListingStep {
     Failed(RequestError),
 }
 
-/// The failure of an owner's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotListed {
     /// The owner is overloaded.
@@ -121,6 +119,7 @@ impl Listing {
         read.in_flight.iter().copied().filter(|owner| !self.slow.contains(owner)).collect()
     }
 
+    /// Merges the ranges that have their replies, and returns what the caller must do next.
     pub fn step(&mut self, now: Moment) -> ListingStep {
         while !self.done {
             if let Some((owner, list)) = self.asks.pop_front() {
@@ -141,6 +140,7 @@ impl Listing {
                     return ListingStep::Wait(until);
                 }
             }
+            // An incomplete range is merged too if no owner is left to ask, unless an owner was overloaded.
             if is_complete || !busy && now < deadline {
                 self.join(now);
             } else if self.has_progress {
@@ -252,7 +252,8 @@ impl Listing {
         self.done = true;
     }
 
-    /// Merges the replies of r owners, or of all owners that could reply.
+    /// Adds the keys of the first range to the page, advances the cursor, and ends the page if it is full or out of
+    /// time. A partition without a quorum of replies is reported as incomplete.
     fn join(&mut self, now: Moment) {
         let read = self.reads.pop_front().unwrap_or_default();
         let few = !read.is_complete();

@@ -6,7 +6,6 @@
 /// The permission to found a cluster of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// The operator has not passed `--bootstrap`.
     No,
     /// The operator has passed `--bootstrap` for this start.
     Asked,
@@ -28,7 +27,6 @@ pub struct StartFacts {
     pub has_seed: bool,
 }
 
-/// How a node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartAs {
     /// The node's store is complete, or its configuration names the nodes to rebuild from.
@@ -61,7 +59,6 @@ pub enum BootstrapError {
 }
 
 impl StartFacts {
-    /// Decides how the node starts.
     pub fn start_as(self, bootstrap: Bootstrap) -> Result<StartAs, BootstrapError> {
         let has_cluster = self.has_seed || self.knows_others || self.has_lost;
         match bootstrap {

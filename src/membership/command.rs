@@ -28,14 +28,13 @@ pub enum RefusedCommand {
         /// The seconds until the silent node counts as down.
         left_s: u64,
     },
-    /// A node that is down can't be decommissioned.
     #[error(
         "{node} is down, and can't be decommissioned: start it first, or force-remove it and lose the writes that only it has"
     )]
     Down { node: NodeId },
 }
 
-/// Checks whether a member may be replaced.
+/// Checks that a member may be replaced: force-removed if `is_lost`, or else decommissioned, for which it must run.
 pub fn check_replaced(
     list: &MemberList,
     node: NodeId,
@@ -47,7 +46,7 @@ pub fn check_replaced(
     if is_lost || presence != Presence::Down { Ok(()) } else { Err(RefusedCommand::Down { node }) }
 }
 
-/// Checks the command of an operator on a member.
+/// Checks a change of a member's state: a removed member stays removed, and only one that is down may be removed.
 pub fn check_command(list: &MemberList, change: MemberChange, presence: Presence) -> Result<(), RefusedCommand> {
     let MemberChange { node, state } = change;
     match (list.is_lost(node), state) {

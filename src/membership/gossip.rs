@@ -32,11 +32,10 @@ const ROUNDS_PER_OUTAGE: u32 = 10;
 /// A gap of this many rounds between two gossip events means that this node was paused, since each round is an event.
 const ROUNDS_PER_PAUSE: u32 = 3;
 
-/// For this many rounds after its last call, a peer that accepts no connection is published as a connected neighbour. It
-/// calls each of its eight neighbours once in eight rounds.
+/// A peer that gossips with this node but accepts no connection is published as a connected neighbour for this many
+/// rounds after its last message. It contacts each of its eight neighbours once in eight rounds.
 const ROUNDS_ONE_WAY: u64 = 30;
 
-/// The parameters of a node's gossip.
 #[derive(Clone, Debug)]
 pub struct GossipOptions {
     pub node: NodeId,
@@ -48,7 +47,6 @@ pub struct GossipOptions {
     pub round: Duration,
 }
 
-/// The gossip of one node.
 #[derive(Clone, Debug)]
 pub struct Gossip {
     options: GossipOptions,
@@ -156,7 +154,6 @@ impl Gossip {
         (profile.own_bridge || self.beat(node).is_some() || was_reached).then_some(profile)
     }
 
-    /// The number of gossip rounds since the node's start.
     pub fn rounds(&self) -> u64 {
         self.rounds
     }
@@ -176,13 +173,15 @@ impl Gossip {
         candidates.choose(entropy)
     }
 
-    /// Begins a round in a large cluster. Returns the peer to send the checksum of the member list to.
+    /// Begins a round in a large cluster: publishes this node's connected neighbours, and updates which members are
+    /// reachable. Returns the peer to send the checksum of the member list to.
     pub fn large_round(&mut self, own: LargeRound, now: Moment, entropy: &mut dyn Entropy) -> Option<NodeId> {
         self.begin_round(now);
         self.is_large = true;
         let LargeRound { mut neighbours, detached, generation, released_epoch } = own;
         let contact = pick(&Vec::from_iter(neighbours.union(&detached).copied()), entropy).copied();
-        // Such a peer still coordinates writes, so it must not count as down, and then be force-removed.
+        // Publish one-way peers as neighbours: they still coordinate writes, so they must not count as down and be
+        // removed.
         let rounds = self.rounds;
         self.one_way.retain(|peer, round| {
             rounds - *round <= ROUNDS_ONE_WAY && !neighbours.contains(peer) && !detached.contains(peer)
@@ -302,6 +301,7 @@ impl Gossip {
         self.list.force_remove(nodes);
     }
 
+    /// Records the heartbeat in a digest entry. This node's own entry may instead reveal an earlier run of the node.
     fn observe(&mut self, versions: &MemberVersions, now: Moment) {
         let node = versions.node;
         if node == self.options.node {
@@ -316,7 +316,7 @@ impl Gossip {
         }
     }
 
-    /// Moves to a generation newer than that of an earlier run of this node, and publishes the node's profile again.
+    /// If `other` is an earlier run of this node that outranks this run, takes a higher generation and publishes again.
     fn outlive(&mut self, other: Option<Life>) {
         let life = other.map_or(self.own.life, |other| self.own.life.after(other));
         if life != self.own.life {
@@ -332,20 +332,17 @@ const ROUNDS_PER_SEED: u64 = 10;
 /// A node to exchange member lists with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contact {
-    /// A node in the member list.
     Member(NodeId),
     /// The configured address of a seed node, which need not be in the member list.
     Seed(String),
 }
 
-/// The nodes to choose from.
 #[derive(Debug)]
 pub struct Candidates<'a> {
     /// Members with a recent heartbeat.
     pub live: Vec<NodeId>,
     /// Members without a recent heartbeat.
     pub silent: Vec<NodeId>,
-    /// The configured addresses of the seed nodes.
     pub seeds: &'a [String],
 }
 

@@ -35,7 +35,6 @@ pub struct Heartbeats {
 }
 
 impl Heartbeats {
-    /// Starts tracking a member from its first known heartbeat.
     pub fn new(first: Beat) -> Self {
         Self { newest: first, heard: None, intervals: VecDeque::new(), known: Duration::ZERO }
     }
@@ -78,6 +77,7 @@ impl Heartbeats {
         Some(Silence { lasts, left })
     }
 
+    /// The mean heartbeat interval in seconds, with `expected` as one extra sample.
     fn mean(&self, expected: Duration) -> f64 {
         let count = self.intervals.len() as f64 + 1.0;
         (self.known + expected).as_secs_f64() / count
@@ -122,7 +122,6 @@ pub const PHI_DOWN: f64 = 8.0;
 /// Whether a member is up, silent or down, as one node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// The member replies to this node.
     Up,
     /// The member does not reply to this node, but has a recent heartbeat, so it may be slow or partitioned.
     Silent(Silence),

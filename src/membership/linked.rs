@@ -41,8 +41,9 @@ pub fn linked_peers<'a>(
     peers
 }
 
-/// A peer's configured address overrides the addresses stored by the cluster, unless the peer's profile overrides it.
-/// Behind NAT each node may need another address for a peer, and a cloned cluster must not reach the original.
+/// A peer's distinct addresses in the order to try: from its profile, the seeds, the configuration, and the layout. A
+/// configured address excludes those of profile and layout, unless the profile sets `own_bridge`: behind NAT each node
+/// may need another address for a peer, and a cloned cluster must not reach the original.
 fn addresses<'a>(
     profile: Option<&'a Profile>,
     named: impl Iterator<Item = &'a str>,

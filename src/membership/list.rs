@@ -47,7 +47,6 @@ impl MemberList {
         encode_stored(&self.iter().collect::<Vec<_>>())
     }
 
-    /// Decodes a stored member list.
     pub fn parse(stored: &[u8]) -> Result<Vec<Member>, DecodeError> {
         decode_stored(stored)
     }
@@ -56,7 +55,6 @@ impl MemberList {
         self.members.get(&node)
     }
 
-    /// All entries by id.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
     }

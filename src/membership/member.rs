@@ -121,7 +121,6 @@ pub struct MemberSettings {
 }
 
 impl StateCommand {
-    /// A command without settings.
     pub fn new(number: u64, state: MemberState) -> Self {
         Self { number, state, settings: MemberSettings::default() }
     }
@@ -144,7 +143,6 @@ impl PartialOrd for StateCommand {
     }
 }
 
-/// The profile of a node with its version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublishedProfile {
     pub version: ProfileVersion,
@@ -165,7 +163,6 @@ pub struct Profile {
     pub zone: String,
     /// The node's share of the data, relative to the other members.
     pub capacity: u32,
-    /// The node's progress in layout changes.
     pub progress: LayoutProgress,
     /// The node's disk usage when it last crossed a watermark; `None` while free space is above all watermarks.
     pub low_disk: Option<DiskUsage>,
@@ -185,7 +182,6 @@ pub struct Profile {
     pub released_epoch: Option<u64>,
 }
 
-/// The version of a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ProfileVersion {
     /// The run of the process that published the profile.
@@ -207,7 +203,6 @@ pub struct Life {
 }
 
 impl Life {
-    /// The life with which a process starts, at generation 1.
     pub fn first(incarnation: IncarnationId) -> Self {
         Self { generation: 1, incarnation }
     }

@@ -13,8 +13,8 @@ use crate::node::NodeId;
 /// A member has two neighbours in each ring.
 const RINGS: u64 = 4;
 
-/// The members before and after `node` in each ring, and those of the `others`, which are no members, that have `node` as
-/// a neighbour. The relation is symmetric, and a new member changes only the neighbours of its own neighbours.
+/// The members before and after `node` in each ring, plus the non-members (`others`) that have `node` as a neighbour.
+/// The relation is symmetric, and a new member changes only the neighbours of its own neighbours.
 pub fn neighbours(node: NodeId, members: &[NodeId], others: &[NodeId]) -> BTreeSet<NodeId> {
     let mut neighbours = BTreeSet::new();
     if members.is_empty() {

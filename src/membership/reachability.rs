@@ -22,7 +22,7 @@ pub(super) struct Reachability {
 }
 
 impl Reachability {
-    /// Follows the published links from this node's connected `neighbours`, and from `others` that it knows to be up.
+    /// Marks as reachable now each member to which published links lead from `neighbours`, or from the live `others`.
     pub(super) fn look(
         &mut self,
         list: &MemberList,
@@ -51,14 +51,14 @@ impl Reachability {
             .map_or(f64::INFINITY, |last| LOG10_E * awake.saturating_sub(*last).div_duration_f64(round))
     }
 
-    /// `None` if the member counts as down.
+    /// How long a member has been unreachable, and the time left until it counts as down; `None` once it does.
     pub(super) fn silence(&self, node: NodeId, awake: Duration, round: Duration) -> Option<Silence> {
         let lasts = awake.saturating_sub(*self.reached.get(&node)?);
         let left = down_after(round).checked_sub(lasts).filter(|left| !left.is_zero())?;
         Some(Silence { lasts, left })
     }
 
-    /// Call this when the cluster is no longer large, since no later look will find these members.
+    /// Call this when the cluster is no longer large: `look` stops running, so all members would seem detached.
     pub(super) fn forget_detached(&mut self) {
         self.reached_by_neighbours.clear();
     }

@@ -19,9 +19,7 @@ const ENTRY_LEN: usize = 30;
 /// The record that a write replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replaced {
-    /// The key had no record.
     Nothing,
-    /// A record with this header.
     Record(RecordHeader),
     /// An unreadable record. Replacing such a record makes the sum of its leaf unknown.
     Unreadable,
@@ -110,6 +108,7 @@ impl Forest {
                     bytes.extend_from_slice(&buckets.to_be_bytes());
                     batch.put(Family::Trees, stored, bytes.split().freeze());
                 }
+                // An empty value stands for an unknown sum.
                 None => batch.put(Family::Trees, stored, Bytes::new()),
             }
         }
@@ -135,13 +134,13 @@ impl Forest {
         self.unreadable = Some(partition);
     }
 
-    /// Adds a leaf that was read from the store.
+    /// Adds a leaf that was read from the store; a `sum` of `None` is unknown.
     pub(super) fn load(&mut self, key: LeafKey, sum: Option<Sum>) {
         let tree = self.trees.entry(key.slice).or_default();
         tree.set(key.leaf, sum);
     }
 
-    /// Adds a leaf in its stored form.
+    /// Adds a leaf in its stored form. A leaf without bucket bits may have any bucket.
     pub(super) fn load_stored(&mut self, key: LeafKey, stored: &[u8]) {
         self.load(key, Sum::from_bytes(stored));
         let buckets = stored.get(Sum::LEN..).and_then(|bits| bits.try_into().ok()).map_or(u32::MAX, u32::from_be_bytes);
@@ -209,7 +208,6 @@ impl SliceTree {
         self.leaves.get(usize::from(leaf))
     }
 
-    /// Replaces a record of a leaf.
     pub(super) fn replace(&mut self, leaf: u16, old: Option<Fingerprint>, new: Option<Fingerprint>) {
         if let Some(sum) = self.leaves.get_mut(usize::from(leaf)) {
             old.into_iter().for_each(|old| sum.remove(old));

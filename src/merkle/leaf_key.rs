@@ -25,7 +25,6 @@ const LEN: usize = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeafKey {
     pub slice: SliceId,
-    /// The number of the leaf.
     pub leaf: u16,
 }
 
@@ -77,7 +76,6 @@ impl LeafLoad {
         Self { forest: Forest::new(partition_bits), shard, shards, after: Bytes::new() }
     }
 
-    /// The next range to read.
     pub fn range(&self) -> Range {
         Range {
             family: Family::Trees,

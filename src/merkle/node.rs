@@ -10,7 +10,6 @@ use crate::store::{SliceId, StoredKey};
 /// 160 bytes of sums in five round trips; with 5 bits they would exchange 512 bytes in two round trips.
 const BITS_PER_LEVEL: u8 = 2;
 
-/// The level of the leaves.
 const LEAF_LEVEL: u8 = 5;
 
 /// The number of children of an inner node.
@@ -19,7 +18,6 @@ pub(crate) const CHILDREN: u16 = 1 << BITS_PER_LEVEL;
 /// The number of leaves of a tree: with 256 slices and a million keys, each leaf has four records.
 pub const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
 
-/// A node of the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TreeNode {
     pub slice: SliceId,
@@ -88,6 +86,7 @@ impl TreeNode {
         };
         let (_, end) = StoredKey::range_of(self.slice);
         let next = u32::from(self.index) + 1;
+        // The last tree node of a level ends with its slice, and any other where the next tree node begins.
         let until = match next >> (BITS_PER_LEVEL * self.level) {
             0 => first(next),
             _ => end,

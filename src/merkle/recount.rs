@@ -11,7 +11,6 @@ use crate::store::{Batch, Family, SliceId, StoreError, StoredKey, index};
 use crate::transfer::StoreState;
 use crate::version::{Record, RecordHeader};
 
-/// A key with its value.
 type Entry = Result<(Bytes, Bytes), StoreError>;
 
 /// A recount in progress, partition by partition.
@@ -83,7 +82,7 @@ impl Recount {
     }
 }
 
-/// Returns whether all entries were read.
+/// Passes each entry to `take`. Returns false if damage has ended the read early; any other error is passed on.
 fn read_until_damage(
     entries: impl Iterator<Item = Entry>,
     mut take: impl FnMut(Bytes, Bytes),

@@ -52,7 +52,6 @@ impl Sum {
         self.records = self.records.wrapping_sub(1);
     }
 
-    /// Adds the records of another sum.
     pub fn join(&mut self, other: Self) {
         self.set(self.hash().wrapping_add(other.hash()));
         self.records = self.records.wrapping_add(other.records);

@@ -76,7 +76,6 @@ pub type OutcomeId = [u64; 2];
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvictedOutcome {
     pub id: OutcomeId,
-    /// The stamp of the write.
     pub stamp: Stamp,
     pub outcome: Bytes,
 }
@@ -108,7 +107,7 @@ pub enum AcceptorReply {
 }
 
 impl AcceptorRequest {
-    /// Without outcomes, an Accept has the form that a node of any cluster version knows.
+    /// Builds an Accept. Without outcomes it uses the plain form, which nodes of every cluster version know.
     pub(crate) fn accept(record: Bytes, reason: AcceptReason, outcomes: Vec<EvictedOutcome>) -> Self {
         if outcomes.is_empty() {
             Self::Accept(record, reason)
@@ -148,7 +147,6 @@ impl AcceptorRequest {
 }
 
 impl AcceptorReply {
-    /// The bytes of the record in the reply.
     pub fn record_len(&self) -> usize {
         if let Self::Holds { record, .. } = self { record.len() } else { 0 }
     }

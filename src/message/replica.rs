@@ -15,7 +15,6 @@ use crate::replica::{RecordReply, ReplicaError, Summary};
 use crate::time::WallTime;
 use crate::version::Stamp;
 
-/// Bucket and key of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
     pub bucket: BucketId,
@@ -32,7 +31,6 @@ pub struct ReplicaPut {
     pub items: Vec<ReplicaPutItem>,
 }
 
-/// One record to merge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ReplicaPutItem {
@@ -101,7 +99,6 @@ pub struct ReplicaGet {
     pub items: Vec<ReplicaGetItem>,
 }
 
-/// One record to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ReplicaGetItem {
@@ -162,7 +159,6 @@ pub struct Forwarded {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ForwardedItem {
-    /// Id of the item.
     pub operation: OperationId,
     /// The body of the reply, or the error.
     pub outcome: Result<Bytes, RequestError>,
@@ -178,14 +174,12 @@ pub struct ReplicaList {
     pub partition: u16,
     /// The stored key after which to start; empty to start at the beginning of the partition.
     pub after: Bytes,
-    /// Maximum number of keys.
     pub limit: u32,
 }
 
 /// Keys of one partition on one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaListed {
-    /// The view of the replica.
     pub view: View,
     /// Each stored key, with true if the key has a live value.
     pub keys: Vec<(Bytes, bool)>,
@@ -199,7 +193,8 @@ pub struct ReplicaLists {
     pub lists: Vec<ReplicaList>,
 }
 
-/// The outcomes of the first lists, and of one at least. The replica stops once it has read enough for one page.
+/// The outcomes of a prefix of the requested lists, never empty. The replica stops once it has read enough for one
+/// page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaListsRead {
     pub outcomes: Vec<Result<ReplicaListed, RequestError>>,
@@ -263,7 +258,6 @@ pub struct ReplicaScan {
 /// Keys of one node, in the order of the scan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaScanned {
-    /// The view of the node.
     pub view: View,
     /// Keys and common prefixes, each with true for a common prefix.
     pub names: Vec<(Bytes, bool)>,

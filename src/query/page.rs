@@ -21,7 +21,7 @@ use crate::version::Attributes;
 #[derive(Debug)]
 pub struct QueryPage {
     bucket: Arc<Bucket>,
-    /// The keys that are left: from the first, and before the second.
+    /// The remaining key range: inclusive start, exclusive end.
     range: (Bytes, Bytes),
     reverse: bool,
     limit: usize,
@@ -83,7 +83,7 @@ impl QueryPage {
         let Some(bucket) = ring.bucket_of(self.bucket.id) else {
             return Err(RequestError::UnknownBucket { name: self.bucket.name.clone() });
         };
-        // A further round is needed if the range has tombstones, and it may have many.
+        // Tombstones leave a round short, and there may be many: quadruple the limit with each round, up to 1024 times.
         let limit = (self.limit - self.items.len()).saturating_mul(1 << (2 * self.rounds).min(10));
         self.rounds += 1;
         let request = ReplicaQuery {
@@ -98,7 +98,6 @@ impl QueryPage {
         Ok(Some(QueryRound::new(ring, bucket, node, request)))
     }
 
-    /// The number of items that the page still has room for.
     pub fn room(&self) -> usize {
         if self.is_full() { 0 } else { self.limit - self.items.len() }
     }
@@ -123,6 +122,7 @@ impl QueryPage {
         }
     }
 
+    /// Shrinks the remaining range to the keys beyond `key`, in the direction of the query.
     fn pass(&mut self, key: &Bytes) {
         if self.reverse {
             self.range.1 = key.clone();

@@ -47,7 +47,7 @@ impl PrefixScan {
         Ok(Self { bucket, scan, sort_at })
     }
 
-    /// `None` if no key can be in the range.
+    /// The scan as a query of its partition key; `None` if no key can be in the range.
     pub fn query(&self) -> Option<Query> {
         let Scan { bucket, prefix, start, end, reverse, limit, .. } = &self.scan;
         let from = prefix.max(start);
@@ -66,6 +66,7 @@ impl PrefixScan {
         })
     }
 
+    /// Turns the query's page into the scan's page: groups keys by the delimiter, and builds the cursor.
     pub fn finish(self, queried: Queried) -> Scanned {
         let mut page = Scanned::default();
         let mut bound = None;
@@ -88,7 +89,7 @@ impl PrefixScan {
         page
     }
 
-    /// The key up to and with the first delimiter after the prefix.
+    /// The key up to and including the first delimiter after the prefix.
     fn common_prefix(&self, key: &Bytes) -> Option<Bytes> {
         let Scan { prefix, delimiter, .. } = &self.scan;
         if delimiter.is_empty() {

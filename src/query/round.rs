@@ -96,7 +96,7 @@ impl QueryRound {
                 break;
             }
             let owner = self.unasked.remove(0);
-            // A later request may stand in for the one that has asked for the values.
+            // At first only one owner sends values. Later requests ask for them too, since that owner may fail.
             let wants_values = !is_first || requests.is_empty();
             self.in_flight.push(owner);
             requests.push((owner, ReplicaQuery { wants_values, ..self.request.clone() }));
@@ -119,12 +119,12 @@ impl QueryRound {
         self.disconnected(owner);
     }
 
-    /// Notes an owner that is disconnected.
     pub fn disconnected(&mut self, owner: NodeId) {
         self.in_flight.retain(|asked| *asked != owner);
     }
 
-    /// Takes the owners that have not replied for down, if the others are a quorum. Otherwise a retry would need them too.
+    /// Treats the owners that have not replied as down, if the others form a quorum. Otherwise keeps waiting, since a
+    /// retry would need the same owners.
     pub fn stop_awaiting(&mut self) {
         let mut counted = self.nodes_with(RecoveryState::Recovered);
         counted.extend(self.nodes_with(RecoveryState::Unrecovered));
@@ -158,6 +158,7 @@ impl QueryRound {
         Some(Ok(self.found(now, secret)))
     }
 
+    /// Merges the sorted replies key by key, up to the earliest end of a truncated reply.
     fn found(&self, now: WallTime, secret: &ContextSecret) -> Found {
         let reverse = self.request.reverse;
         let first_of = |one: &'_ Bytes, other: &'_ Bytes| if reverse { other.cmp(one) } else { one.cmp(other) };

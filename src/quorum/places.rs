@@ -44,7 +44,6 @@ impl Places {
         Self(self.0 | other.0)
     }
 
-    /// The places that are in this set and not in the other.
     #[must_use]
     pub fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
@@ -63,7 +62,7 @@ impl Places {
         let mut rest = self.0;
         std::iter::from_fn(move || {
             let first = rest.trailing_zeros();
-            // Removes the lowest bit.
+            // Clears the lowest set bit; `?` ends the iteration once no bit is left.
             rest &= rest.checked_sub(1)?;
             Some(first as usize)
         })

@@ -22,11 +22,8 @@ pub enum QuorumState {
 /// The reply counts from which [`QuorumState`] is derived, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tally {
-    /// Places that must acknowledge.
     pub required: u8,
-    /// Places that have acknowledged.
     pub acknowledged: u8,
-    /// Places that have failed.
     pub failed: u8,
 }
 
@@ -126,13 +123,11 @@ impl Tracker {
         self.awaited.insert(place);
     }
 
-    /// Counts a place as acknowledged by its fallback.
     pub fn acknowledge_by_fallback(&mut self, place: usize) {
         self.awaited.remove(place);
         self.stood_in.insert(place);
     }
 
-    /// Counts the fallback in a place as failed.
     pub fn fail_fallback(&mut self, place: usize) {
         self.awaited.remove(place);
     }

@@ -57,7 +57,7 @@ impl Ballot {
         Round(self.0 >> SEQUENCE_BITS)
     }
 
-    /// The ballot after so many operations; `None` if the round has too few sequence numbers left.
+    /// The ballot that is `operations` sequence numbers later; `None` if the round has too few sequence numbers left.
     pub fn after(self, operations: usize) -> Option<Self> {
         self.0.checked_add(operations as u64).map(Self).filter(|later| later.round() == self.round())
     }
@@ -77,7 +77,8 @@ impl Stage {
         }
     }
 
-    /// The stages that a node with this view serves. Every node that is up has left the old stage before copying begins.
+    /// The stages that a node with this view serves. The stage of the old owners alone ends when copying begins, since
+    /// every node that is up has left it by then.
     pub fn served_in(view: View) -> std::ops::RangeInclusive<Self> {
         let oldest = if view.phase < Phase::Copying { Phase::Announced } else { Phase::Copying };
         Self::of(View { phase: oldest, ..view })..=Self::of(View { phase: Phase::Stable, ..view })

@@ -38,9 +38,9 @@ pub struct Proposal {
     /// The age from which an attempt is refused, and so needs no dedup entry.
     pub attempt_age_ms: u64,
     pub dedup: DedupPolicy,
-    /// The lack of space for which the operations that need space are refused.
+    /// If set, the full disk or quota that refuses the operations which need space.
     pub out_of_space: Option<OutOfSpace>,
-    /// For an item of a table.
+    /// The table's rules, if the key is an item of a DynamoDB table.
     pub table: Option<Port>,
 }
 
@@ -169,7 +169,7 @@ impl Register {
     /// The intent for which an operation has to wait.
     fn blocking_intent(&self, is_write: bool, now: WallTime) -> Option<&Intent> {
         let intent = self.intent.as_deref()?;
-        // The job `gc` finds an abandoned key lock by a get that has to wait.
+        // A get passes a recent key lock, but waits at an overdue one: that is how the job `gc` finds abandoned locks.
         let is_recent = |due_ms| now.0 < due_ms && !Unresolved::is_postdated(WallTime(due_ms), now);
         if !is_write && intent.is_key_lock() && self.due_ms.is_some_and(is_recent) {
             return None;
@@ -182,12 +182,13 @@ impl Register {
         self.value.as_ref()?.expires_ms
     }
 
+    /// Deletes the value if it has expired at `proposal.time`, unless an intent depends on it or its expiry is renewed.
     fn expire(&mut self, proposal: &Proposal) {
         // The transaction's condition has found the value, and must hold until the commit.
         if self.blocking_intent(true, proposal.time).is_some_and(|intent| !intent.is_key_lock()) {
             return;
         }
-        // Another proposer has granted the lease by its own clock, and a lease must never end early.
+        // A lease from another round was granted by another clock. Allow for skew, since a lease must never end early.
         let skew_ms = if Ballot(self.version).round() == proposal.round { 0 } else { proposal.skew_ms };
         let is_due = |expires_ms: u64| expires_ms.saturating_add(skew_ms) < proposal.time.0;
         if !self.expires_ms().is_some_and(is_due) {
@@ -214,6 +215,7 @@ impl Register {
         self.version = 0;
     }
 
+    /// Applies one operation. A write with a dedup entry gets its earlier outcome instead, and an intent blocks others.
     fn attempt(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
         if let Change::Transaction(step) = &operation.change {
             return self.take_step(operation, step, ballot, proposal);
@@ -231,7 +233,7 @@ impl Register {
                 self.execute(operation, ballot, proposal)?
             }
         };
-        // The write makes the outcome final: no record of an earlier attempt can be chosen after it.
+        // A retry always rewrites the record, so that no record of an earlier attempt can be chosen after its reply.
         if operation.is_retry {
             self.entries.note_retry(operation);
             self.is_changed |= !failpoints::is_planted(PlantedBug::AnswerRepeatsByARead);
@@ -263,7 +265,7 @@ impl Register {
             self.version = if self.value.is_some() { version } else { 0 };
             self.is_changed = true;
         }
-        // Without an entry, the delayed first attempt could succeed after its retry has failed.
+        // Even a retry that changed nothing gets a dedup entry, or the delayed first attempt could still succeed.
         if applied.has_changed || operation.is_retry && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
             self.entries.add(operation, &applied, version, proposal.dedup.replies);
         }

@@ -17,7 +17,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::time::WallTime;
 use crate::version::Stamp;
 
-/// The entries of a key that is written by one client at a time.
+/// The fewest entries kept: enough for a key that one client writes at a time.
 const ENTRIES_MIN: usize = 8;
 
 /// 33 kB, which a hot key reaches only around a failover.
@@ -99,9 +99,9 @@ pub(super) struct DedupEntries {
     /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
     entries: Vec<Entry>,
     replies: Vec<u8>,
-    /// No part of the record.
+    /// Not stored in the record.
     recalled: Option<Box<Recalled>>,
-    /// No part of the record: the outcomes of an item that the batch has evicted, or has recalled for a retry.
+    /// Not stored in the record: the outcomes of an item that the batch has evicted, or has recalled for a retry.
     evicted_outcomes: Vec<(Entry, Bytes)>,
 }
 
@@ -116,7 +116,7 @@ impl DedupEntries {
         bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies, ..Self::default() })
     }
 
-    /// The encoded entries, after the version of their register.
+    /// Encodes the register's `version`, followed by the entries.
     pub(super) fn encode_after(&self, version: u64) -> Vec<u8> {
         let head = [version, self.evicted.0, self.repeated.0].map(u64::to_be_bytes);
         [head.as_flattened(), &(self.replies.len() as u16).to_be_bytes(), &self.replies, self.entries.as_flattened()]
@@ -142,7 +142,7 @@ impl DedupEntries {
         self.evicted
     }
 
-    /// The ids of the writes that only an evicted entry could answer.
+    /// The ids of the writes that have no entry, but may have had one that was evicted.
     pub(super) fn ids_in_doubt(&self, operations: &[Operation]) -> BTreeSet<u64> {
         let mut ids = BTreeSet::new();
         for operation in operations {
@@ -194,7 +194,7 @@ impl DedupEntries {
         Some(outcome.clone())
     }
 
-    /// The verdict, the version and the kept replies of an earlier attempt.
+    /// The verdict, the version and the kept replies of an earlier attempt; `None` if the operation has no entry.
     pub(super) fn find(&self, operation: &Operation, kept: KeptReplies) -> Option<(Verdict, u64, Option<Payload>)> {
         let id = short_id(operation);
         let entry = self.entry(id)?;
@@ -232,7 +232,7 @@ impl DedupEntries {
         if failpoints::is_planted(PlantedBug::IgnoreDedupEntries) { None } else { Some((verdict, version, payload)) }
     }
 
-    /// Whether another attempt of an operation without an entry may have had an entry that is evicted.
+    /// For an operation without an entry: whether another attempt of it may have had an entry that was evicted.
     pub(super) fn may_have_evicted(&self, operation: &Operation) -> bool {
         if let Some(recalled) = &self.recalled
             && recalled.ids.contains(&u64::from_be_bytes(short_id(operation)))
@@ -247,8 +247,8 @@ impl DedupEntries {
             && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
     }
 
-    /// Lowers timestamps beyond `latest` to `now`; true if there were any. They come from a majority of wrong clocks,
-    /// and would refuse all writes until the true time has caught up.
+    /// Lowers timestamps beyond `latest` to `now`; returns whether there were any. Such timestamps come from a majority
+    /// of wrong clocks, and would refuse all writes until the true time has caught up.
     pub(super) fn forget_future(&mut self, now: WallTime, latest: WallTime) -> bool {
         let mut has_lowered = false;
         for stamp in [&mut self.evicted, &mut self.repeated] {
@@ -317,7 +317,7 @@ impl DedupEntries {
         }
     }
 
-    /// Evicts entries after a batch that has found `before` entries.
+    /// Evicts old and surplus entries after a batch. `before` is the number of entries before the batch.
     pub(super) fn evict(&mut self, before: usize, now: WallTime, policy: &DedupPolicy) {
         let oldest = WallTime(now.0.saturating_sub(policy.age_max_ms));
         let last = &self.entries[self.len().saturating_sub(policy.recent_max)..];
@@ -357,7 +357,7 @@ pub(super) fn stamp(entry: &Entry) -> Stamp {
     Stamp((&entry[8..]).get_u64())
 }
 
-/// Half of the bits are enough, since ids are compared only within one key.
+/// A 64-bit hash of the request id, which is enough since ids are compared only within one key.
 fn short_id(operation: &Operation) -> [u8; 8] {
     xxhash_rust::xxh3::xxh3_64(&operation.request.0).to_be_bytes()
 }

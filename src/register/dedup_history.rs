@@ -23,7 +23,7 @@ use crate::version::Stamp;
 /// 8 MiB for a shard: three minutes of 1400 writes a second.
 const ENTRIES_MAX: usize = 256 * 1024;
 
-/// The entries from which an item is hot. Its record has not evicted a recent entry yet.
+/// An item is hot once its record has this many entries, which is before the record evicts a recent entry.
 const HOT_ENTRIES: usize = 128;
 
 /// 540 kB.
@@ -52,7 +52,7 @@ struct History {
 }
 
 impl DedupHistories {
-    /// No shorter record is that of a hot item.
+    /// The minimum length of a hot item's record.
     pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
 
     pub(crate) fn beside_record_cache(record_cache_bytes: usize) -> Self {
@@ -77,7 +77,7 @@ impl DedupHistories {
             None if failpoints::is_planted(PlantedBug::IgnoreDedupHistoryGap) => {}
             None => history = History::new(key, record.evicted()),
         }
-        // The record lowers a timestamp from clocks that were ahead.
+        // The record may have lowered its `evicted` timestamp, if clocks that were ahead had set it.
         history.forgotten = history.forgotten.min(record.evicted());
         history.entries.extend(record.entries());
         self.entries += history.entries.len();
@@ -87,7 +87,7 @@ impl DedupHistories {
         }
     }
 
-    /// Gives a record's entries the evicted entries and outcomes that the retries among `operations` need.
+    /// Restores to `record` the evicted entries and outcomes that the retries among `operations` need.
     pub(super) fn recall(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
         self.recall_entries(key, record, operations);
         record.recall_outcomes(operations, |entry| self.outcomes.recall(key, entry));
@@ -100,7 +100,7 @@ impl DedupHistories {
         }
         self.follow(key, record);
         if let Some(history) = self.by_key.get_mut(&hash_of(key)) {
-            // The earlier attempts may all have met a network partition.
+            // Allow another backfill: a network partition may have failed all earlier ones.
             history.backfill_attempts_left = history.backfill_attempts_left.max(1);
             let entries = history.entries.iter().filter(|entry| wanted.contains(&id_of(entry))).copied().collect();
             record.set_recalled(Recalled { ids: wanted, entries, forgotten: history.forgotten });
@@ -119,7 +119,7 @@ impl DedupHistories {
         pulls
     }
 
-    /// The reply to a peer's backfill.
+    /// The page of entries that precede `pull.head`, for a peer's backfill; `None` if this history lacks that head.
     pub fn page(&self, pull: &DedupHistoryPull) -> Option<DedupHistoryPage> {
         let history = self.by_key.get(&pull.key_hash)?;
         let end = history.start_of(pull.head.as_chunks().0)?;
@@ -190,7 +190,7 @@ impl History {
         DedupHistoryPull { slice: self.slice, key_hash, head: encode(self.entries.iter().take(HOT_ENTRIES)) }
     }
 
-    /// The position of a record's first entry, if that record has evicted exactly the entries before it.
+    /// The index of `record`'s first entry in this history; `None` unless their overlap proves that they share a past.
     fn start_of(&self, record: &[Entry]) -> Option<usize> {
         let first = record.first()?;
         let start = self.entries.iter().rposition(|entry| entry == first)?;

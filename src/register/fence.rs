@@ -49,7 +49,7 @@ struct SliceFence {
 }
 
 impl Fence {
-    /// Nobody waits for an owner that `is_removed`.
+    /// Starts a fence for each slice. Owners that pass `is_removed` are not asked.
     pub fn new(
         (node, purpose): (NodeId, FencePurpose),
         layout: &Layout,
@@ -95,7 +95,7 @@ impl Fence {
         }
     }
 
-    /// Ends a step, and drops the slices that lack a reply.
+    /// Ends a step, and drops the slices with too few replies. The first step picks a round above all promises.
     pub fn end_step(&mut self) {
         self.slices.retain(|_, SliceFence { fenced, required, promises }| {
             let promises = std::mem::take(promises);

@@ -23,7 +23,7 @@ pub(super) enum IntendedWrite {
     Keep,
     Store(Sibling),
     Delete,
-    /// The intent is a key lock, which no commit names.
+    /// A key lock, which is never committed.
     Undecided,
 }
 

@@ -8,7 +8,7 @@ use crate::time::{Moment, WallTime};
 
 /// The cluster time at one moment of a round, continued by the monotonic clock.
 ///
-/// The cluster time steps when another majority of the clocks decides it, which would shorten the leases that run.
+/// The cluster time steps when another majority of the clocks decides it, which would shorten running leases.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaseClock {
     set_at: Moment,

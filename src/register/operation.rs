@@ -83,7 +83,7 @@ impl Operation {
         self.change != Change::Nothing
     }
 
-    /// A timestamp that no attempt of this write precedes.
+    /// A lower bound for the timestamps of all attempts of this write.
     pub(super) fn earliest_stamp(&self) -> Stamp {
         if let Change::Port(write) = &self.change
             && let WriteUse::Retry(since) = write.usage
@@ -98,8 +98,8 @@ impl Operation {
         matches!(&self.change, Change::Transaction(step) if matches!(**step, TransactionChange::Resolve { .. }))
     }
 
-    /// Whether the operation is a step that a full disk or a quota must not refuse: intents would stay, or no transaction
-    /// could free space.
+    /// Whether the operation is a transaction step other than a prepare. A full disk or a quota must not refuse such a
+    /// step: intents would stay, or no transaction could free space.
     pub fn is_bookkeeping(&self) -> bool {
         let Change::Transaction(step) = &self.change else {
             return false;
@@ -107,7 +107,8 @@ impl Operation {
         !matches!(**step, TransactionChange::Prepare { .. })
     }
 
-    /// Whether a get knows of a vote above this ballot. That vote could be chosen later, unless the get writes.
+    /// Whether this is a get whose `stamp` names a vote above `ballot`. That vote could be chosen later, unless the get
+    /// rewrites the record.
     pub fn knows_vote_above(&self, ballot: Stamp) -> bool {
         !self.is_write() && self.stamp > ballot
     }
@@ -159,8 +160,8 @@ impl Guard {
     }
 }
 
-/// Takes only canonical text: no plus sign, no leading zero, and no `-0`. The increments of all protocols read a stored
-/// value with this function.
+/// Parses a canonical decimal integer: no plus sign, no leading zero, and no `-0`. The increments of all protocols read
+/// a stored value with this function.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) && text.len() <= 20;
     if is_canonical { std::str::from_utf8(text).ok()?.parse().ok() } else { None }

@@ -53,7 +53,6 @@ pub struct Applied {
 }
 
 impl Applied {
-    /// A result that is not blind, and has no payload.
     pub fn of(verdict: Verdict) -> Self {
         Self { verdict, has_changed: matches!(verdict, Verdict::Changed(_)), is_blind: false, payload: None }
     }

@@ -14,7 +14,7 @@ use crate::store::{SliceId, StoredKey};
 use crate::time::WallTime;
 use crate::version::Stamp;
 
-/// The cache may take this part of the size of its shard's record cache, and always has room for some whole items.
+/// The capacity is the shard's record cache divided by this number, but at least `CAPACITY_MIN`.
 const RECORD_CACHE_PART: usize = 16;
 const CAPACITY_MIN: usize = 8 * 1024 * 1024;
 
@@ -80,7 +80,7 @@ impl OutcomeCache {
             bytes += evicted.outcome.len();
             for_accept.push_back(evicted);
         }
-        // The first outcomes are those of retries and of earlier batches, which may have had their replies.
+        // Drop the first outcomes: they belong to retries and earlier batches, whose clients may have their replies.
         while bytes > ACCEPT_BYTES_MAX
             && let Some(first) = for_accept.pop_front()
         {
@@ -127,8 +127,8 @@ impl OutcomeCache {
     }
 }
 
-/// A request may have run in a batch that was never chosen, with another outcome. The entry of that run has another
-/// version, so the id covers the whole entry.
+/// Hashes the key and the whole entry, not just the request id: the request may also have run, with another outcome and
+/// version, in a batch that was never chosen.
 fn id_of(key: &StoredKey, entry: &Entry) -> OutcomeId {
     let hash = xxh3_128(&[&entry[..], key.as_bytes()].concat());
     [(hash >> 64) as u64, hash as u64]

@@ -143,7 +143,7 @@ impl Promises {
         }
     }
 
-    /// Raises the promise to the round of a copy that is stored, so that the promise outlives the record's purge.
+    /// Raises the promise to the round of a stored copy, so that the promise survives the purge of that record.
     pub(crate) fn cover(&mut self, key: &StoredKey, record: &[u8]) {
         let ballot = Ballot::of(record);
         if ballot > Ballot::NONE {
@@ -151,7 +151,7 @@ impl Promises {
         }
     }
 
-    /// Promises a round of this node, which is at least `least`.
+    /// Begins, promises and returns a new round of this node: above the current promise, and at least `least`.
     pub(crate) fn begin(&mut self, slice: SliceId, least: Round, stage: Stage) -> Round {
         let round = self.round(slice).next().max(least);
         self.raise(slice, round, stage);
@@ -159,7 +159,8 @@ impl Promises {
         round
     }
 
-    /// Takes ballots of this node's round. Returns the ballot before them and the last one; `None` if the round has ended.
+    /// Allocates `count` ballots in this node's round. Returns the ballot that precedes them, and the last of them;
+    /// `None` if the round has ended or has too few ballots left.
     pub(crate) fn take_ballots(&mut self, slice: SliceId, round: Round, count: usize) -> Option<(Ballot, Ballot)> {
         let Slice { promise, proposed, .. } = self.slice(slice);
         let before = proposed.filter(|ballot| ballot.round() == round && promise.round == round)?;
@@ -177,6 +178,7 @@ impl Promises {
         self.pulled.insert(slice, round);
     }
 
+    /// The recovered slices that needed a pull since the last call, if that round still runs and has not caught up.
     pub(crate) fn take_due_catch_ups(&mut self, stage: Stage) -> Vec<(SliceId, Round)> {
         let mut due = Vec::new();
         for (id, round) in std::mem::take(&mut self.pulled) {
@@ -189,7 +191,7 @@ impl Promises {
         due
     }
 
-    /// A round that has ended meanwhile gets no further ballots, so its catch-up has no effect.
+    /// Notes a finished catch-up. This is harmless if `round` has ended, since that round gets no further ballots.
     pub(crate) fn caught_up(&mut self, slice: SliceId, round: Round) {
         self.slice(slice).caught_up = Some(round);
     }
@@ -220,7 +222,7 @@ impl Promises {
         ballot.round() >= self.promise(slice).votes_from
     }
 
-    /// Whether a copy with this ballot counts as a vote for now. The fence raises the promise, and so ends them all.
+    /// Whether a copy with this ballot counts as a vote for now. The recovery fence ends all such votes.
     pub(crate) fn is_tentative_vote(&self, slice: SliceId, ballot: Ballot) -> bool {
         if failpoints::is_planted(PlantedBug::RewriteUntilFenced)
             || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
@@ -230,7 +232,7 @@ impl Promises {
         !self.may_vote(slice) && ballot.round() >= self.round(slice) && self.counts_vote(slice, ballot)
     }
 
-    /// Notes a fence of this node that stands at `now`.
+    /// Notes that this node has set a fence. A recovery goes on to its exchanges; a transfer voids all earlier votes.
     pub(crate) fn fenced(&mut self, purpose: FencePurpose, fenced: Fenced, now: Moment) {
         let slice = self.slice(fenced.slice);
         match purpose {

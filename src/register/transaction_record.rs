@@ -24,7 +24,7 @@ impl TransactionRecord {
         }
     }
 
-    /// The record after a step of an attempt. `version` is the version of `before`.
+    /// The record after a step of an attempt; `None` means an absent record. `version` is the version of `before`.
     pub(super) fn after(before: Option<&Self>, version: u64, attempt: AttemptId, step: &RecordStep) -> Option<Self> {
         let Some(record) = before else {
             return match step {

@@ -40,7 +40,7 @@ impl Register {
                 {
                     value.clone_from(&self.value);
                 }
-                // A retried prepare needs the outcome too, and finds the same value under its intent.
+                // Compute the item's outcome on a copy. A retried prepare finds the same value under its intent.
                 if matches!(change, Change::Port(_)) && reply != StepReply::Conflict {
                     let applied = prepared.apply(&mut self.value.clone(), self.version, proposal.lease_start);
                     let of_item = match applied.payload.as_deref() {
@@ -73,6 +73,7 @@ impl Register {
         })
     }
 
+    /// Applies `operation` to a copy of the value, and stores the result as an intent unless the operation fails.
     fn prepare(
         &mut self,
         owner: &IntentOwner,
@@ -123,6 +124,7 @@ impl Register {
         }
     }
 
+    /// Removes the intent of `attempt`. Applies it if `committed` is the intent's version; `None` means an abort.
     fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>) -> StepReply {
         let takes_any = failpoints::is_planted(PlantedBug::ResolveAnyAttempt);
         let Some(intent) = self.intent.take_if(|intent| intent.is_of(attempt) || takes_any) else {
@@ -172,7 +174,7 @@ impl Register {
     }
 }
 
-/// A time after the timestamp of an operation, which needs no verified time at the proposer.
+/// The operation's timestamp plus `wait`, in milliseconds since 1970. This needs no verified time at the proposer.
 fn time_after(operation: &Operation, wait: Duration) -> u64 {
     operation.stamp.time().0.saturating_add(wait.as_millis() as u64)
 }

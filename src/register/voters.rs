@@ -58,7 +58,7 @@ impl Voters {
         &self.nodes[..usize::from(self.proposers.len())]
     }
 
-    /// The same voters, with these proposers after the other proposers. The quorums stay the same.
+    /// The same voters, with the proposers in `last` moved behind the other proposers. The quorums stay the same.
     #[must_use]
     pub fn with_last(self, last: &[NodeId]) -> Self {
         let mut nodes = Vec::from_iter(self.all().iter().map(|place| self.nodes[place]));
@@ -84,7 +84,6 @@ impl Voters {
         self.all().iter().find(|place| self.nodes[*place] == node)
     }
 
-    /// The places of the nodes that pass a test.
     pub fn places(&self, passes: impl Fn(NodeId) -> bool) -> Places {
         let mut places = Places::default();
         self.all().iter().filter(|place| passes(self.nodes[*place])).for_each(|place| places.insert(place));

@@ -105,7 +105,6 @@ impl ContentsRead {
         Self { sums: self.sums && key.is_empty(), after: key.clone(), part_after: Some(key), ..self }
     }
 
-    /// The next range to read.
     pub fn range(&self) -> Range {
         range(self.node, self.partition_bits, &self.after)
     }
@@ -150,6 +149,8 @@ impl ContentsRead {
         })
     }
 
+    /// Classifies a local record: doubtful if the peer's clock covers one of its dots, implied if the local clock
+    /// covers all its writes, and otherwise just listed by its fingerprint.
     fn add(&mut self, key: StoredKey, fingerprint: u64, record: &Bytes) {
         let record = Record::decode_unchecked(record).unwrap_or_default();
         if record.dots().any(|dot| self.theirs.covers(dot)) {
@@ -164,7 +165,6 @@ impl ContentsRead {
     }
 }
 
-/// Encodes fingerprints for a message.
 pub(super) fn to_bytes(fingerprints: &[u64]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(fingerprints.len() * 8);
     fingerprints.iter().for_each(|fingerprint| bytes.put_u64(*fingerprint));

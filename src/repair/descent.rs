@@ -45,7 +45,6 @@ pub enum Found {
     Inner(Vec<TreeNode>),
     /// Tree nodes whose records have to be pulled, in key order and without overlap.
     Records(Vec<TreeNode>),
-    /// The descent is done.
     Nothing,
 }
 
@@ -60,19 +59,18 @@ pub enum Ended {
     Partly,
     /// This node or the peer could not read the records.
     Failed,
-    /// The peer did not reply in time.
     TimedOut,
 }
 
 impl Descent {
-    /// Starts at the roots whose sums differ.
+    /// Starts at the roots whose sums differ. `here` has the local sums, `there` the peer's; `None` is unknown.
     pub fn new(roots: &[TreeNode], here: &[Option<u64>], there: &[Option<u64>]) -> Self {
         let mut descent = Self::default();
         descent.add(roots.iter().copied(), here, there);
         descent
     }
 
-    /// Notes how many records each slice has.
+    /// Marks the slices with long leaves, given the number of records in each slice.
     #[must_use]
     pub fn with_records(mut self, slices: impl Iterator<Item = (SliceId, u32)>) -> Self {
         let long = slices.filter(|(_, records)| *records >= LONG_LEAVES_FROM);
@@ -117,6 +115,7 @@ impl Descent {
         self.differing.iter().map(|node| node.slice).collect()
     }
 
+    /// Gives up on these tree nodes for this exchange, and marks their slices as incomplete and behind.
     fn leave(&mut self, nodes: &[TreeNode]) {
         for node in nodes {
             self.incomplete.insert(node.slice);
@@ -204,7 +203,6 @@ impl Descent {
         true
     }
 
-    /// Adds the tree nodes whose sums differ.
     fn add(&mut self, nodes: impl Iterator<Item = TreeNode>, here: &[Option<u64>], there: &[Option<u64>]) {
         for (node, (here, there)) in nodes.zip(here.iter().zip(there)) {
             let is_empty = [here, there].contains(&&Some(Sum::EMPTY));

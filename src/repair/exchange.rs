@@ -59,7 +59,6 @@ pub struct Exchange {
     source: (RebuildState, View),
 }
 
-/// The result of an exchange.
 #[derive(Clone, Debug, Default)]
 pub struct Exchanged {
     /// The origins of this node's shards at the start of the exchange.
@@ -146,7 +145,7 @@ impl Exchange {
         })
     }
 
-    /// Those of these slices in which this node lacks so many of the peer's records that a stream beats an exchange.
+    /// Those of `slices` in which this node lacks over a tenth of the peer's records, so a stream beats an exchange.
     pub fn to_stream(&self, slices: &BTreeSet<SliceId>) -> Vec<SliceId> {
         let wanted =
             self.records.iter().filter(|(slice, (own, theirs))| slices.contains(slice) && lacks(*own, *theirs));

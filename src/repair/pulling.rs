@@ -54,7 +54,6 @@ pub struct Doubtful {
 }
 
 impl Doubtful {
-    /// Adds the findings of another pull.
     pub fn add(&mut self, mut other: Self) {
         self.obsolete.append(&mut other.obsolete);
         self.unclear.append(&mut other.unclear);
@@ -131,6 +130,7 @@ impl Pulling {
         self.take_sums(&pulled.summed);
         self.clear_up(pulled);
         self.after = pulled.through.clone();
+        // An empty `through` means that the peer has read all tree nodes.
         let is_left = |own: &Contents| {
             let until = own.node.range(partition_bits).1;
             !pulled.through.is_empty() && until > pulled.through
@@ -139,12 +139,14 @@ impl Pulling {
         if !failpoints::is_planted(PlantedBug::IgnorePullCursor) {
             self.nodes = left;
         }
+        // A finished tree node that still has its sums was not resolved by them.
         let unread = done.iter().filter(|own| own.sums.is_some());
         self.unclear.extend(unread.map(|own| own.node));
         Ok(())
     }
 
-    /// Processes the differences that the peer has computed from the sums.
+    /// Processes the peer's result for each tree node that was sent with sums: the fingerprint that only this node has
+    /// (0 for none), or `None` if the sums did not reveal the difference.
     fn take_sums(&mut self, summed: &[Option<u64>]) {
         let nodes = self.nodes.iter_mut().filter(|own| own.sums.is_some());
         for (own, found) in nodes.zip(summed) {
@@ -174,7 +176,8 @@ impl Pulling {
         self.is_whole
     }
 
-    /// The local records that the peer has neither confirmed nor replaced.
+    /// Ends the pull, and classifies the local records that the peer has neither confirmed nor replaced. They are
+    /// obsolete only if the peer has read all its records and omitted none.
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf = |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
@@ -203,14 +206,12 @@ pub(super) fn numbered(number: u16, clocks: &[Arc<SliceClock>]) -> Arc<SliceCloc
 }
 
 impl SliceClocksRead {
-    /// Builds a reply with the clocks of these slices.
     pub fn new(slices: impl IntoIterator<Item = (SliceId, SliceClock)>) -> Self {
         let mut clocks = Vec::new();
         let slices = slices.into_iter().map(|(slice, clock)| (slice, number(clock, &mut clocks)));
         Self { slices: slices.collect(), clocks }
     }
 
-    /// The clock of each slice.
     pub fn into_clocks(self) -> SliceClocks {
         let clocks: Vec<_> = self.clocks.into_iter().map(Arc::new).collect();
         self.slices.into_iter().map(|(slice, number)| (slice, numbered(number, &clocks))).collect()

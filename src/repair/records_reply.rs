@@ -91,6 +91,7 @@ impl RecordsReply {
     /// The next range to read; `None` if the reply is complete.
     pub fn range(&self) -> Option<Range> {
         let next = self.nodes.last()?;
+        // The reply is complete once it is full, or once it has compared too many bytes.
         let left = BYTES_MAX.checked_sub(self.bytes + 1)?;
         let _has_time = COMPARED_BYTES_MAX.checked_sub(self.read)?;
         // A tree node that was requested with sums must be read whole. The reply has at most one of its records.
@@ -127,7 +128,9 @@ impl RecordsReply {
         }
     }
 
-    /// Compares all local records of a tree node with the sums that the requesting node has sent.
+    /// Compares all local records of a tree node with the requesting node's sums. If they differ in at most one record
+    /// on each side, adds the local record to the reply, and reports the requester's fingerprint (0 for none).
+    /// Otherwise reports `None`.
     fn read_summed(&mut self, known: &KnownRecords, sums: SetSums, read: RangeRead) {
         self.after = known.node.range(self.partition_bits).1;
         let entries = read.entries.len();

@@ -8,7 +8,6 @@ use crate::message::client::{PeerRepair, RepairDescription, SliceProof};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
-/// The stats of one exchange.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExchangeStats {
     /// The peer's wall-clock time just before the peer read its Merkle trees.
@@ -37,14 +36,13 @@ impl ExchangeStats {
         }
     }
 
-    /// Adds the outcome of a pull.
     pub fn add(&mut self, pulled: Delivered) {
         self.records += u64::from(pulled.tried);
         self.failed += u64::from(pulled.tried.saturating_sub(pulled.delivered));
     }
 }
 
-/// The most rounds between two exchanges with the same co-owner, and with the same other peer.
+/// The most rounds between two exchanges with the same peer: for a co-owner, and for any other peer.
 const CO_OWNER_ROUNDS_MAX: usize = 6;
 const OTHER_ROUNDS_MAX: usize = 12;
 

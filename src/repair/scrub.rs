@@ -30,7 +30,6 @@ pub struct Scrub {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
     pub counters: ScrubCounters,
-    /// Keys with a corrupt record.
     pub corrupt: Vec<StoredKey>,
     /// Keys whose tombstone can be purged, or whose dedup ids can be pruned.
     pub purgeable: Vec<StoredKey>,
@@ -43,8 +42,8 @@ pub struct Scrubbed {
 }
 
 impl Scrubbed {
-    /// The keys of the intents and unfinished transaction records from a clock that was ahead. The index of expiries
-    /// shows these keys only after the error of that clock has passed.
+    /// The keys of the intents and unfinished transaction records whose due time was set by a clock that was ahead. The
+    /// index of expiries would show these keys late, by the error of that clock.
     pub fn postdated(&self, now: WallTime) -> Vec<StoredKey> {
         let postdated = self.unresolved.iter().filter(|(_, due)| Unresolved::is_postdated(*due, now));
         postdated.map(|(key, _)| key.clone()).collect()
@@ -93,7 +92,7 @@ impl Scrub {
         Self { after: Bytes::copy_from_slice(&partition.to_be_bytes()), ..Self::default() }
     }
 
-    /// The next range to read.
+    /// The next range to read. After a failed read, the range ends with the current partition.
     pub fn range(&self, is_under_load: bool) -> Range {
         let next = self.partition().checked_add(1).filter(|_| self.is_careful);
         let end = Bytes::from_static(&[u8::MAX; 4]);
@@ -125,8 +124,8 @@ impl Scrub {
         scrubbed
     }
 
-    /// Notes that a range read has failed. The scrub then reads one partition at a time until it reaches the unreadable
-    /// partition, skips that partition, and returns its number. The ring has `partitions` partitions.
+    /// Notes that a range read has failed. The first failure returns `None`, and makes the scrub read one partition at
+    /// a time. The second skips the unreadable partition, and returns its number. The ring has `partitions` partitions.
     pub fn failed(&mut self, partitions: u32) -> Option<u16> {
         self.partitions = partitions;
         let left_out = self.is_careful.then(|| self.partition());

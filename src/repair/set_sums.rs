@@ -25,7 +25,6 @@ pub struct Difference {
 }
 
 impl SetSums {
-    /// The sums of these short fingerprints.
     pub fn of(fingerprints: impl IntoIterator<Item = u64>) -> Self {
         let mut sums = Self::default();
         for fingerprint in fingerprints {

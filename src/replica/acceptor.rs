@@ -47,6 +47,7 @@ impl<A: Clone> Command<A> {
     }
 }
 
+/// Checks that `node` is an acceptor of the slice, and that its layout serves `stage`. The error is the reply to send.
 pub(super) fn check_stage(ring: &Ring, node: NodeId, slice: SliceId, stage: Stage) -> Result<(), AcceptorReply> {
     let served = Stage::served_in(ring.layout().view());
     if stage < *served.start() && !failpoints::is_planted(PlantedBug::ServeEarlierStages) {
@@ -86,7 +87,8 @@ impl<A: Clone> Replica<A> {
         self.verified_time = verified_time;
     }
 
-    /// Takes a step of a fence, and returns the promises. The caller flushes, and waits for a sync before it replies.
+    /// One step of a fence: raises the promise of each slice that this node serves in `stage`, and returns the promised
+    /// rounds. Round 0 only reads a promise. The caller flushes, and waits for a sync before it replies.
     pub fn raise_promises(
         &mut self,
         (ring, node): (&Ring, NodeId),
@@ -126,8 +128,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Notes fences of this node, unless the shard has left the origin that it had before them, and so may have lost a
-    /// record since. Returns whether they count. The caller flushes next.
+    /// Records fences that this node has set, and returns true. Ignores them and returns false if the shard has drawn a
+    /// new origin since `origin`, as it may have lost a record. The caller flushes next.
     pub fn fenced(
         &mut self,
         (origin, purpose): (Origin, FencePurpose),
@@ -183,6 +185,7 @@ impl<A: Clone> Replica<A> {
             }
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
+                // Only a fetch includes the record in the reply.
                 let known = (*request == AcceptorRequest::Fetch).then_some(Ballot::NONE);
                 let reply = ReplicaReply::Acceptor(self.holds(slice, found, known, WallTime::UNKNOWN));
                 self.pipeline.reply_once_durable(command, reply, effects);
@@ -214,7 +217,7 @@ impl<A: Clone> Replica<A> {
         if is_allowed { Ok(()) } else { Err(AcceptorReply::Refused(self.promises().round(slice))) }
     }
 
-    /// Reports the local record, and includes it if it is newer than `known`.
+    /// The reply with the local record's ballot. It includes the record only if `known` is set and is an older ballot.
     fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>, time: WallTime) -> AcceptorReply {
         let ballot = found.ballot();
         let is_vote = self.counts_as_vote(slice, ballot, found.is_vote());
@@ -229,6 +232,7 @@ impl<A: Clone> Replica<A> {
             || failpoints::is_planted(PlantedBug::CountCopiesAsVotes)
     }
 
+    /// Paxos Accept: merges the record and votes for it, unless a later round is promised or the record is obsolete.
     fn accept(
         &mut self,
         command: &Command<A>,
@@ -282,6 +286,8 @@ impl<A: Clone> Replica<A> {
         self.pipeline.store_and_reply(command, Some(change), reply, effects);
     }
 
+    /// Applies the proposer's batch of operations to the register. Replies `NeedsPull` if a quorum must be read first,
+    /// `Unchanged` if nothing has to be written, and otherwise `Written`, followed by this node's own vote.
     fn propose(
         &mut self,
         command: &Command<A>,

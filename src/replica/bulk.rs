@@ -12,6 +12,7 @@ use crate::store::{Bulk, SliceId, Table};
 use crate::version::RecordHeader;
 
 impl<A: Clone> Replica<A> {
+    /// Executes one step of a bulk change. `number` identifies the hold on the key range.
     pub(super) fn bulk(
         &mut self,
         command: &Command<A>,
@@ -69,6 +70,7 @@ impl<A: Clone> Replica<A> {
         self.pipeline.trees.sum(TreeNode::root(slice)) == Some(sum)
     }
 
+    /// Adds the records of an ingested table to the Merkle trees and the promises.
     fn count(&mut self, table: &Table) {
         for (key, record) in &table.records {
             self.pipeline.trees.replace(key, Replaced::Nothing, RecordHeader::of(record));
@@ -76,8 +78,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// The origin and the slice clock must not claim the dots of the dropped records (REPLICATION.md,
-    /// "Origins and dots").
+    /// Resets the clock, Merkle tree and recovery state of a dropped slice, and draws a new origin: neither origin nor
+    /// clock may claim the dots of the dropped records (REPLICATION.md, "Origins and dots").
     fn forget(&mut self, slice: SliceId, entropy: &mut dyn Entropy) {
         let origin = self.policy.origin();
         if !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {

@@ -210,7 +210,7 @@ impl CacheEntry {
     }
 }
 
-/// The set holds about one key per slot; a new key may displace an older key. One lookup in 65 536 is a false positive.
+/// A lossy set of recently added keys: a new key may displace an older one. One lookup in 65 536 is a false positive.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     marks: Vec<u16>,

@@ -25,7 +25,6 @@ pub struct Command<A> {
     pub requester: A,
     pub operation: OperationId,
     pub key: StoredKey,
-    /// The bucket's conflict rule.
     pub rule: ConflictRule,
     /// The durability that the reply waits for.
     pub durability: Durability,
@@ -34,7 +33,6 @@ pub struct Command<A> {
     pub action: Action,
 }
 
-/// An action on a record.
 #[derive(Clone, Debug)]
 pub enum Action {
     /// Applies a client's write: mints its dot and queues the record.
@@ -76,7 +74,7 @@ pub enum Action {
 /// A bulk change first holds its key range, so that no command works on a record that the change replaces or removes.
 #[derive(Clone, Debug)]
 pub enum BulkStep {
-    /// Makes commands for the keys from the first bound up to the second wait. The reply comes once the store shows all
+    /// Blocks commands for the keys from the first bound up to the second. The reply comes once the store shows all
     /// earlier changes. A slice has one hold at a time.
     Hold(Bytes, Bytes),
     /// Adds records of the held range whose keys have no record, and ends the hold.
@@ -126,7 +124,6 @@ impl<A> Command<A> {
         }
     }
 
-    /// A copy of the command with another sender.
     pub fn from<B>(self, requester: B) -> Command<B> {
         Command {
             requester,
@@ -139,7 +136,6 @@ impl<A> Command<A> {
         }
     }
 
-    /// The effect that refuses the command.
     pub fn refuse(&self, error: ReplicaError) -> Effect<A>
     where
         A: Clone,
@@ -147,7 +143,6 @@ impl<A> Command<A> {
         self.reply(self.failure(error))
     }
 
-    /// The effect that sends a reply.
     pub(super) fn reply(&self, reply: ReplicaReply) -> Effect<A>
     where
         A: Clone,
@@ -155,7 +150,6 @@ impl<A> Command<A> {
         Effect::Reply { requester: self.requester.clone(), operation: self.operation, reply }
     }
 
-    /// The reply to a command that has failed.
     pub(super) fn failure(&self, error: ReplicaError) -> ReplicaReply {
         match self.action {
             Action::Read(_) | Action::ReadWithLeaf => ReplicaReply::Got(RecordReply::Failed(error)),
@@ -191,7 +185,6 @@ impl Action {
 /// A put or delete, as sent to its coordinator's replica.
 #[derive(Clone, Debug)]
 pub struct ClientWrite {
-    /// The client's id for the write.
     pub request: RequestId,
     /// True if the client or a forwarding node may have sent the write before.
     pub repeated: bool,
@@ -224,7 +217,7 @@ pub struct Terms {
     pub value_type: ValueType,
     /// The result of the read that precedes a conditional write, an add or an increment.
     pub found: Record,
-    /// The lack of space for which the write is refused if it needs space.
+    /// Set if a disk or quota is full: the write is then refused if it needs space.
     pub out_of_space: Option<OutOfSpace>,
 }
 
@@ -251,7 +244,6 @@ impl ClientWrite {
         self.terms.as_ref()?.condition.as_ref()
     }
 
-    /// Whether the write is an add or an increment.
     pub fn is_update(&self) -> bool {
         self.terms.as_ref().is_some_and(|terms| matches!(terms.update, Some(Update::Add | Update::Increment(_))))
     }
@@ -286,8 +278,11 @@ pub enum Effect<A> {
     /// A record was found corrupt, and writes in flight may have counted the record towards their quorum. Tell this
     /// shard's coordinator before passing on any replies.
     Lost(StoredKey),
-    /// Reply to a command.
-    Reply { requester: A, operation: OperationId, reply: ReplicaReply },
+    Reply {
+        requester: A,
+        operation: OperationId,
+        reply: ReplicaReply,
+    },
 }
 
 /// Replies of a replica. A write gets two replies: `Prepared`, then `Stored`.
@@ -299,7 +294,6 @@ pub enum ReplicaReply {
     Refused(Box<RequestError>),
     /// The outcome of storing a record; `Ok` once the record is as durable as requested.
     Stored(Result<(), ReplicaError>),
-    /// The result of reading a record.
     Got(RecordReply),
     /// The record, and the sum of its Merkle leaf at the time of the read.
     GotWithLeaf(Bytes, LeafSum),

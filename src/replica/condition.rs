@@ -4,7 +4,7 @@ use super::command::{ClientWrite, Terms};
 use crate::message::client::{Condition, RequestError};
 use crate::version::{ConflictRule, Record};
 
-/// Checks the condition of a write.
+/// Checks the condition of a write, if any. A retry of an applied write always passes.
 pub(super) fn check(write: &ClientWrite, local: &Record, rule: ConflictRule) -> Result<(), RequestError> {
     let Some((terms, condition)) = write.terms.as_deref().zip(write.condition()) else {
         return Ok(());
@@ -12,7 +12,8 @@ pub(super) fn check(write: &ClientWrite, local: &Record, rule: ConflictRule) -> 
     check_condition(condition, write, terms, &known(terms, local, rule)?)
 }
 
-/// The local record has the racing writes, and the read has found the writes that this owner has missed.
+/// Merges the local record, which has the racing writes, with the result of the preceding read, which has the writes
+/// that this owner has missed.
 pub(super) fn known(terms: &Terms, local: &Record, rule: ConflictRule) -> Result<Record, RequestError> {
     let mut record = local.clone();
     record.merge(&terms.found, rule);

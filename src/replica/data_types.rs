@@ -89,7 +89,7 @@ fn id_of(add: &ClientWrite, element: &[u8]) -> RequestId {
     if add.elements().len() == 1 { add.request } else { write_id::of_element(add.request, element) }
 }
 
-/// An add as one write for each of its elements.
+/// Splits an add to a set into one write for each element.
 pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
     let add = |element: &Bytes| ClientWrite {
         request: id_of(write, element),
@@ -133,7 +133,7 @@ pub(super) fn check_room(
     check(&known)
 }
 
-/// The values of a record before a delete; zero before other writes.
+/// For a delete, the number of visible values or set elements in the record; zero for any other write.
 pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
     match write.terms.as_ref().map_or(ValueType::Bytes, |terms| terms.value_type) {
         _ if write.value.is_some() => 0,
@@ -143,7 +143,7 @@ pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
     }
 }
 
-/// The elements of an add that another write had added, in the local record or in the replies to the read.
+/// Counts the elements of an add that another write had already added, by the local record and the preceding read.
 pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record) -> usize {
     let is_added =
         |version: &Version| version.bytes().is_some_and(|element| terms.elements.binary_search(element).is_ok());
@@ -165,7 +165,7 @@ pub(super) fn total(write: &ClientWrite, written: &Record) -> Option<i64> {
     Some(i64::try_from(total).unwrap_or(if total < 0 { i64::MIN } else { i64::MAX }))
 }
 
-/// An add as the put that replaces the element's earlier versions.
+/// Turns an add into the put that replaces the element's earlier versions. Returns any other write unchanged.
 pub(super) fn resolved<'a>(
     write: &'a ClientWrite,
     local: &Record,

@@ -7,7 +7,6 @@ use crate::register::Ballot;
 use crate::time::WallTime;
 use crate::version::{ConflictRule, Record, RecordHeader};
 
-/// Result of looking up a record.
 #[derive(Clone)]
 pub(super) enum Found {
     Nothing,
@@ -44,7 +43,7 @@ impl Found {
         }
     }
 
-    /// The record without its expired versions; `None` if it has none.
+    /// The record without its expired versions; `None` if no version has expired.
     pub(super) fn expired(&self, now: WallTime, rule: ConflictRule) -> Option<Bytes> {
         let Self::Record(record) = self else {
             return None;

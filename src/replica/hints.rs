@@ -10,20 +10,17 @@ use crate::node::NodeId;
 use crate::store::{Batch, DirtySlice, Family, HintKey, StoredKey, hint_value};
 use crate::time::WallTime;
 
-/// A change of the hints of one record.
 #[derive(Default)]
 pub(super) struct HintChange<'a> {
     /// Owners that lack the record.
     pub(super) missed_by: &'a [NodeId],
     /// Owners that have the record.
     pub(super) held_by: &'a [NodeId],
-    /// Whether this replica is a fallback.
     pub(super) on_fallback: bool,
     /// Whether the record is removed as well.
     pub(super) removes_record: bool,
 }
 
-/// Writes hints within the hint quota.
 #[derive(Debug, Default)]
 pub(super) struct HintWriter {
     now: WallTime,
@@ -52,7 +49,6 @@ impl HintWriter {
         self.counted.is_none() || self.quota.has(owner, bytes)
     }
 
-    /// Adds a change of a record's hints to a write batch.
     pub(super) fn change(&mut self, change: &HintChange<'_>, key: &StoredKey, batch: &mut Batch) {
         if !failpoints::is_planted(PlantedBug::AckUnstoredHint) {
             for owner in change.missed_by {

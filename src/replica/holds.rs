@@ -61,6 +61,7 @@ impl<A> Holds<A> {
         self.slices.get(&slice).is_some_and(|hold| hold.number == number && hold.batch.is_none())
     }
 
+    /// Makes the slice's hold end when `batch` is committed.
     pub(super) fn end_with(&mut self, slice: SliceId, batch: Ticket) {
         self.slices.entry(slice).and_modify(|hold| hold.batch = Some(batch));
     }

@@ -75,7 +75,7 @@ impl<A> LargeReads<A> {
         self.first()
     }
 
-    /// The oldest queued read.
+    /// Removes the oldest queued read, whatever the current burst has read already.
     pub(super) fn first(&mut self) -> Option<Command<A>> {
         let (command, len) = self.waiting.pop_front()?;
         self.waiting_bytes -= len;
@@ -92,7 +92,6 @@ impl<A> LargeReads<A> {
         !self.waiting.is_empty()
     }
 
-    /// Removes all queued reads.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Command<A>> + use<A> {
         self.waiting_bytes = 0;
         let waiting = std::mem::take(&mut self.waiting);
@@ -112,8 +111,8 @@ impl<A: Clone> Replica<A> {
         self.large_reads.are_waiting() || !self.holds.released.is_empty()
     }
 
-    /// Executes the commands of ended holds, and the postponed reads of large records that fit into this burst. At least one read is executed, since
-    /// other large records could otherwise fill every burst and starve the queue.
+    /// Executes the commands of ended holds, and the postponed large reads that fit into this burst. At least one read
+    /// is executed, since other large records could otherwise fill every burst and starve the queue.
     pub fn resume(&mut self, store: &dyn ReplicaStore, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         for command in std::mem::take(&mut self.holds.released) {
             self.begin(command, store, entropy, effects);

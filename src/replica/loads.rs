@@ -50,7 +50,6 @@ impl<A> Loads<A> {
         Ok(())
     }
 
-    /// Starts the load of a command's record.
     pub(super) fn start(&mut self, ticket: Ticket, command: Command<A>) -> Result<(), LoadsFull<A>> {
         if refuses(self.keys.len() >= LOADS_MAX) {
             return Err(LoadsFull(command));
@@ -98,7 +97,6 @@ const SUCCESS_WORTH: u8 = 3;
 /// The number of peeks that are skipped before a trial peek tests whether the store's caches hit again.
 const SKIPPED: u8 = 32;
 
-/// The outcomes of the last peeks.
 #[derive(Debug, Default)]
 pub(super) struct Peeks {
     debt: u8,
@@ -107,6 +105,7 @@ pub(super) struct Peeks {
 
 impl Peeks {
     pub(super) fn skips_next(&mut self) -> bool {
+        // `None` if no skips are left.
         let left = self.skips.checked_sub(1);
         self.skips = left.unwrap_or(0);
         left.is_some()

@@ -60,7 +60,7 @@ impl<A: Clone> Pipeline<A> {
     }
 }
 
-/// An expiry under last-writer-wins keeps the digest.
+/// Compares the digests, and also the first expiries, since an expiry under last-writer-wins keeps the digest.
 fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
     Record::digest_unchecked(one) == Record::digest_unchecked(other)
         && Record::first_expiry_of(one) == Record::first_expiry_of(other)
@@ -87,7 +87,7 @@ fn is_rewrite(before: &Bytes, record: &Bytes, arrival: Arrival) -> bool {
     }
     match version_of(record) {
         None => false,
-        // All tombstones have the version 0, and this store may have missed a value between two of them.
+        // All tombstones have version 0, and this store may have missed a value between two: compare feed dots.
         Some(0) => arrival.dot().is_some() && arrival.dot() == Record::feed_dot(before),
         version => version == version_of(before),
     }
@@ -97,7 +97,8 @@ fn reports_rewrites() -> bool {
     failpoints::is_planted(PlantedBug::ReportRewrites) || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
 }
 
-/// A record keeps the feed dot of an incoming record only if both have the same state.
+/// How `record`, the result of `action`, has reached this store. It keeps the feed dot of an incoming record only if
+/// both have the same state, and otherwise counts as this store's own change.
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
         Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),

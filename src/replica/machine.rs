@@ -161,7 +161,7 @@ impl<A: Clone> Replica<A> {
         self.loads.is_saturated()
     }
 
-    /// The loads from disk that have ended since the replica's start, which tell a slow disk from a stuck one.
+    /// The number of finished loads since the replica's start. It tells a slow disk from a stuck one.
     pub fn completed_loads(&self) -> u64 {
         self.loads.completed
     }
@@ -171,7 +171,6 @@ impl<A: Clone> Replica<A> {
         self.policy.origin()
     }
 
-    /// The number of records that wait for the committer.
     pub fn unwritten(&self) -> usize {
         self.pipeline.unwritten()
     }
@@ -196,7 +195,6 @@ impl<A: Clone> Replica<A> {
         self.policy.counters += earlier;
     }
 
-    /// The store's error, if the store has failed.
     pub fn failure(&self) -> Option<&StoreError> {
         self.failed.as_ref()
     }
@@ -282,6 +280,7 @@ impl<A: Clone> Replica<A> {
         matches!(&command.action, Action::Read(Some(summary)) if self.pipeline.has_written(&command.key, summary))
     }
 
+    /// Runs a command if its record is in memory. Otherwise queues the command behind a hold or a load from disk.
     pub(super) fn begin(
         &mut self,
         command: Command<A>,
@@ -345,7 +344,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.submit(effects);
     }
 
-    /// Handles a completion of the store.
     pub fn complete(&mut self, completion: Completion, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         match completion {
             Completion::Committed { ticket } => {
@@ -440,6 +438,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
+    /// Asks the policy for its decision, and updates the promises and the change log for a record that will be stored.
     fn decide<'a>(&mut self, command: &'a Command<A>, found: Found, effects: &mut Vec<Effect<A>>) -> Decision<'a> {
         let is_register = command.rule == ConflictRule::Linearizable;
         let before = (is_register || self.pipeline.feed.logs(&command.key)).then(|| found.clone());
@@ -459,6 +458,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
+    /// Decides a command on the `found` record, and carries out the decision. A corrupt record resets its slice clock.
     fn run(&mut self, command: &Command<A>, found: Found, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         if let Found::Record(record) = &found {
             self.large_reads.found(&command.key, record.len());

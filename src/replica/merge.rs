@@ -22,7 +22,6 @@ impl<'a> Processed<'a> {
         Self(is_owner.then(|| (clocks, command.key.slice())))
     }
 
-    /// Whether the local replica is an owner.
     pub(super) fn is_owner(&self) -> bool {
         self.0.is_some()
     }
@@ -66,6 +65,7 @@ pub(super) fn merge(
     if failpoints::is_planted(PlantedBug::IgnoreSliceClocks) && (ours.is_owner() || theirs.is_some()) {
         return merge(rule, local, incoming, &Processed(None), None, settle);
     }
+    // Fast path: the incoming record is the direct successor of the local record.
     if let (Some(local), None) = (local, theirs)
         && !rule.keeps_greatest_stamp()
         && let Some((dot, losses)) = Record::succeeds(incoming, local, |dot| ours.has_ended(dot))
@@ -132,6 +132,7 @@ impl Sparing {
     /// Whether the clock of an owner that lacks a version proves the version obsolete.
     fn proves_obsolete(&self, covers: impl Fn(Dot) -> bool, dot: Dot) -> bool {
         let may_spare = self.from.is_some_and(|from| dot.origin.generation() >= from);
+        // A clock covers the counter `u64::MAX` only for a closed origin.
         covers(dot) && !(may_spare && covers(Dot { counter: u64::MAX, ..dot }))
     }
 }

@@ -20,7 +20,8 @@ impl Mint {
         Self { origin: Origin::new(nonce, generation), counter: 0 }
     }
 
-    /// Keeps the nonce: no record was lost, so exchanges, fences and the closing of origins stay valid.
+    /// Moves the origin to another generation. Keeps the nonce: no record was lost, so exchanges, fences and the
+    /// closing of origins stay valid.
     pub(super) fn enter(&mut self, generation: GenerationTag) {
         self.origin = Origin::new(self.origin.nonce(), generation);
     }

@@ -101,17 +101,14 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Sets the time and the quota for new hints.
     pub(super) fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.hints.update(now, quota);
     }
 
-    /// Whether the hint quota lets this replica be a fallback for an owner.
     pub(super) fn may_stand_in(&self, owner: NodeId, key: &StoredKey) -> bool {
         self.hints.may_stand_in(owner, key)
     }
 
-    /// The number of hints refused as over the quota.
     pub(super) fn hints_refused(&self) -> u64 {
         self.hints.refused
     }
@@ -135,7 +132,6 @@ impl<A: Clone> Pipeline<A> {
         self.cache.bytes()
     }
 
-    /// Whether the uncommitted records exceed the byte limit.
     pub(super) fn is_full(&self) -> bool {
         self.unwritten_bytes > UNWRITTEN_BYTES_MAX
     }
@@ -250,7 +246,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Purges a committed record, and replies once the removal is committed.
+    /// Removes a record, and replies once the removal is committed. Only replies if the key has an uncommitted change.
     pub(super) fn purge(&mut self, command: &Command<A>, replaced: Replaced, effects: &mut Vec<Effect<A>>) {
         let (key, stored) = (&command.key, ReplicaReply::Stored(Ok(())));
         if self.overlay.get(key).is_some() {
@@ -367,7 +363,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// A raised promise is written with the next synced batch.
+    /// Opens a synced batch if a promise has changed, so that the next submit writes the promise.
     pub(super) fn queue_promises(&mut self, effects: &mut Vec<Effect<A>>) {
         if self.promises.are_changed() {
             self.batch_for(Durability::Synced, effects);
@@ -388,7 +384,6 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Submits the open batch.
     pub(super) fn submit(&mut self, effects: &mut Vec<Effect<A>>) {
         let Some(mut open) = self.open.take() else {
             return;

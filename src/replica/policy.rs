@@ -31,13 +31,9 @@ use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
 use crate::version::{ConflictRule, ContextSecret, Digest, GenerationTag, Losses, Origin, Record, Stamp};
 
-/// The replica's response to a command.
 pub(super) enum Decision<'a> {
-    /// Reply at once.
     Reply(ReplicaReply),
-    /// Reply once the record is durable.
     ReplyOnceDurable(ReplicaReply),
-    /// Store the record.
     Store(Bytes),
     /// The merge has not changed the record: reply once the record is as durable as the command requires.
     Keep,
@@ -50,7 +46,6 @@ pub(super) enum Decision<'a> {
 }
 
 impl Decision<'_> {
-    /// Whether the decision writes a record.
     pub(super) fn writes(&self) -> bool {
         matches!(self, Self::Store(_) | Self::Keep | Self::Write(_))
     }
@@ -90,7 +85,6 @@ impl Policy {
         }
     }
 
-    /// The origin of the next dot.
     pub(super) fn origin(&self) -> Origin {
         self.mint.origin()
     }
@@ -311,6 +305,7 @@ impl Policy {
         self.counters.dedup_ids_dropped += losses.dedup_ids as u64;
     }
 
+    /// Decides a client's write: the new record with the client's context and result, or a refusal.
     fn write<A>(
         &mut self,
         command: &Command<A>,
@@ -382,7 +377,8 @@ impl Policy {
         written.context.history.forget(&settled);
     }
 
-    /// Applies an add as one write for each element. The result has the last dot, and a context that covers all elements.
+    /// Applies an add as one write for each element. Returns the result, with the last dot and a context that covers
+    /// all elements, and whether the add is a retry that minted no dot.
     fn added<A>(
         &mut self,
         command: &Command<A>,
@@ -416,6 +412,7 @@ impl Policy {
         Ok((all, is_retry))
     }
 
+    /// Checks a write's context and condition, and applies it. The flag is true for a retry, which mints no dot.
     fn written_by<A>(
         &mut self,
         command: &Command<A>,
@@ -452,6 +449,8 @@ impl Policy {
         Ok((written, false))
     }
 
+    /// Looks for an earlier attempt of a write in the record's versions, the finished requests and the dedup ids. A
+    /// restamped last-writer-wins write counts as new.
     fn earlier_attempt<A>(&self, existing: &Record, write: &ClientWrite, command: &Command<A>) -> Option<Earlier> {
         let request = write.request;
         if failpoints::is_planted(PlantedBug::IgnoreRequestId) {

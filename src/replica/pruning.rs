@@ -20,7 +20,6 @@ pub(super) struct Pruning {
     keys: BTreeMap<StoredKey, Counters>,
     /// The number of keys that were not tracked because `keys` was full.
     refused: usize,
-    /// The number of records that were pruned.
     pub(super) pruned: u64,
 }
 
@@ -63,7 +62,7 @@ impl Pruning {
         pruned
     }
 
-    /// Adds a key, unless `keys` is full.
+    /// Starts to track a key. Returns false if `keys` is full.
     fn add(&mut self, key: &StoredKey, before: Option<&Bytes>, is_at_watermark: impl Fn(SliceId, Dot) -> bool) -> bool {
         if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;

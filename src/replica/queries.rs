@@ -1,6 +1,6 @@
 //! The replica's part of a query: how the records of a range read count (TRANSACTIONS.md, "Queries").
 //!
-//! A range read bypasses the replica, so the replica gives its terms before the read, and judges the records after it.
+//! A range read bypasses the replica, so the replica notes the slice's state before the read, and checks it afterwards.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl OwnerQuery {
 }
 
 impl<A: Clone> Replica<A> {
-    /// `None` if this replica can't serve the query in the node's layout.
+    /// The slice's state before the range read; `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
         let recovery_state = self.recovery_state_for((ring, node), query)?;
         Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()) })
@@ -100,7 +100,8 @@ impl<A: Clone> Replica<A> {
                 continue;
             }
             let state = if self.pipeline.queued(&key).is_some() {
-                // The store shows records before their sync.
+                // The state is unknown: the key has an uncommitted change, and the store shows records before their
+                // sync.
                 None
             } else if query.is_linearizable {
                 let ballot = Ballot::of(&record);

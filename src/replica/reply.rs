@@ -17,14 +17,12 @@ pub enum RecordReply {
     Record(Bytes),
     /// The replica has no record of the key.
     Absent,
-    /// The record could not be read.
     Failed(ReplicaError),
 }
 
 /// A replica's error for one get or put. No variant means "not found".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ReplicaError {
-    /// The link to the replica is down, or went down.
     #[error("the link is down")]
     Unreachable,
     /// The coordinator has no credits left for the replica.
@@ -33,7 +31,6 @@ pub enum ReplicaError {
     /// The replica accepts no more requests for now.
     #[error("overloaded")]
     Overloaded,
-    /// The replica's store has failed.
     #[error("the store failed: {0}")]
     StoreFailed(String),
     /// The checksum of the replica's record is wrong.
@@ -42,7 +39,6 @@ pub enum ReplicaError {
     /// The replica is rebuilding the slice from its peers.
     #[error("the slice is being rebuilt")]
     Rebuilding,
-    /// The replica does not know the bucket.
     #[error("the replica does not know the bucket")]
     UnknownBucket,
     /// The node does not own the partition, according to the node's own view of the layout.
@@ -60,16 +56,13 @@ pub enum ReplicaError {
     /// The record was in flight for so long that the owners may have purged a tombstone that replaces it.
     #[error("the record was in flight for {age_ms} ms, over the limit of {life_ms} ms")]
     Late { age_ms: u64, life_ms: u64 },
-    /// The record is too large to send.
     #[error("a record of {len} bytes is over the limit of {limit} between nodes")]
     RecordTooLarge { len: u64, limit: u64 },
-    /// The received record is malformed.
     #[error("the replica could not decode the record")]
     Malformed,
     /// The shard that was handling the get or put has restarted.
     #[error("the shard was restarted")]
     Restarted,
-    /// The replica did not reply in time.
     #[error("no reply in time")]
     Silent,
 }

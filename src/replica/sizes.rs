@@ -18,7 +18,7 @@ impl<A: Clone> Replica<A> {
         self.pipeline.trees.sizes.take_large_records()
     }
 
-    /// Precedes the scrub's read of the range that begins at `from`.
+    /// Begins a check of the bucket sizes. Call this before the scrub reads the range that begins at `from`.
     pub fn begin_size_check(&mut self, from: Bytes) {
         if self.holds.is_empty() {
             let uncommitted = self.pipeline.uncommitted_lens();
@@ -29,8 +29,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Takes this shard's records of the range, which ends before `until`. Returns the partitions whose sizes were wrong,
-    /// and are now corrected. The caller flushes next.
+    /// Ends the check with the `records` that the scrub has found for this shard before `until`. Returns the partitions
+    /// whose sizes were wrong, and are now corrected. The caller flushes next.
     pub fn end_size_check(
         &mut self,
         until: Bytes,

@@ -15,7 +15,6 @@ use crate::version::{
     Version,
 };
 
-/// The record after a write.
 pub(super) struct Written {
     pub(super) record: Record,
     pub(super) dot: Option<Dot>,
@@ -275,8 +274,8 @@ pub(super) fn outranking(record: &Record, own: Stamp, is_own: impl Fn(RequestId)
 }
 
 /// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
-/// ids would count as newer than the record's. If all counters were pruned, drops the context's long obsolete dedup ids
-/// instead, because an empty context would turn the write into a blind write.
+/// ids would count as newer than the record's. If all counters were pruned, drops the context's dedup ids (long
+/// obsolete) instead, because an empty context would turn the write into a blind write.
 pub(super) fn without_taken<'a>(
     write: &'a ClientWrite,
     existing: &Record,

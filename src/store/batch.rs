@@ -48,7 +48,6 @@ impl Family {
     }
 }
 
-/// One change within a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchEntry {
     pub family: Family,
@@ -78,7 +77,6 @@ impl Batch {
         Self::default()
     }
 
-    /// Reserves capacity for this many more changes.
     pub fn reserve(&mut self, changes: usize) {
         self.entries.reserve(changes);
     }
@@ -109,7 +107,6 @@ impl Batch {
         self.entries.extend(other.entries);
     }
 
-    /// The changes in order.
     pub fn entries(&self) -> &[BatchEntry] {
         &self.entries
     }

@@ -53,7 +53,6 @@ impl HintKey {
     }
 }
 
-/// The value of a hint that is recorded at this time.
 pub fn hint_value(recorded: WallTime) -> Bytes {
     Bytes::copy_from_slice(&recorded.0.to_be_bytes())
 }

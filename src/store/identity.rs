@@ -85,20 +85,10 @@ impl Identity {
 /// A store that belongs to another node or cluster, or that this version can't read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// The store holds another node's data.
     #[error("the store belongs to {found}, not to {wanted}")]
-    AnotherNode {
-        /// The node named in the store.
-        found: NodeId,
-        wanted: NodeId,
-    },
-    /// The store holds another cluster's data.
+    AnotherNode { found: NodeId, wanted: NodeId },
     #[error("the store belongs to cluster {found}, not to {wanted}")]
-    AnotherCluster {
-        /// The cluster named in the store.
-        found: ClusterId,
-        wanted: ClusterId,
-    },
+    AnotherCluster { found: ClusterId, wanted: ClusterId },
     /// The store was written by a Cartwheel version with another on-disk format.
     #[error("the store has format {found}, but this version reads only format {supported}")]
     UnknownFormat { found: u32, supported: u32 },

@@ -18,7 +18,7 @@ use crate::version::Record;
 const KEYS: u8 = 1;
 const EXPIRIES: u8 = 2;
 
-/// Indexes the new record of a key; `None` if the record is removed. `expiry` is the first expiry of the old record.
+/// Updates a key's index entries. `record` is `None` for a removal, and `expiry` is the old record's first expiry.
 pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
     let next = record.and_then(Record::due_time_of);
     if expiry != next {
@@ -42,7 +42,7 @@ pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, reco
     }
 }
 
-/// The time from which a record has no visible value; `None` for a tombstone.
+/// The time from which a record has no visible value; `u64::MAX` for never, `None` for a tombstone.
 fn last_expiry(record: &Bytes) -> Option<u64> {
     let record = Record::decode_unchecked(record).ok()?;
     if record.intends_a_value() {

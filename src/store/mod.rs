@@ -68,17 +68,23 @@ pub struct Submission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Completion {
     /// The batch has the requested durability.
-    Committed { ticket: Ticket },
+    Committed {
+        ticket: Ticket,
+    },
     /// The batch has failed, which fails the whole store: no later batch is committed.
-    Failed { ticket: Ticket, error: StoreError },
+    Failed {
+        ticket: Ticket,
+        error: StoreError,
+    },
     /// A value read from disk.
     Loaded {
         ticket: Ticket,
-        /// The value, if there is one.
         value: Result<Option<Bytes>, StoreError>,
     },
-    /// A range read from disk.
-    RangeLoaded { ticket: Ticket, read: Result<RangeRead, StoreError> },
+    RangeLoaded {
+        ticket: Ticket,
+        read: Result<RangeRead, StoreError>,
+    },
 }
 
 /// Receives the completions of one shard, in order, on any thread.
@@ -94,7 +100,6 @@ pub trait CompletionSink: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peek {
     Found(Bytes),
-    /// The key has no value.
     Absent,
     /// The value, if any, is on disk.
     NotInMemory,
@@ -113,7 +118,6 @@ pub trait Committer: Send + Sync {
     /// still go to the earlier sink.
     fn attach(&self, shard: ShardId, sink: Arc<dyn CompletionSink>);
 
-    /// Queues a batch.
     fn submit(&self, submission: Submission);
 }
 
@@ -212,7 +216,6 @@ impl fmt::Display for StoreOperation {
         })
     }
 }
-/// The sink of each attached shard.
 #[derive(Default)]
 pub struct Sinks {
     attached: BTreeMap<ShardId, Arc<dyn CompletionSink>>,

@@ -23,7 +23,7 @@ pub struct Range {
     pub selection: Option<Selection>,
 }
 
-/// The most entries that one read passes over: some milliseconds of work.
+/// The most entries that one read skips: some milliseconds of work.
 const SKIPPED_MAX: usize = 16 * 1024;
 
 /// A seek searches every memtable and level, which costs about as much as this many steps. Shorter gaps are stepped over.
@@ -31,8 +31,7 @@ const STEPS_PER_SEEK: usize = 100;
 
 /// The records of one bucket in some parts of a range.
 ///
-/// A read that has passed over many other records returns the next of those as its last entry, from which the next read
-/// can go on.
+/// After skipping many records of other buckets, a read returns the next one as its last entry, as a resume point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
     pub bucket: BucketId,
@@ -51,7 +50,7 @@ pub enum Selected<'a> {
 }
 
 impl Selection {
-    /// Returns a function that judges the keys of one read, in ascending order.
+    /// Returns a function that says whether to take, skip or seek at each key of one read. Keys must be ascending.
     pub fn selector<'a>(&'a self) -> impl FnMut(&[u8]) -> Selected<'a> {
         let mut parts = self.parts.iter().peekable();
         let (mut skipped, mut in_gap) = (0, 0);
@@ -90,7 +89,6 @@ pub enum ReadPriority {
 /// The first entries of a range, in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeRead {
-    /// Keys and values.
     pub entries: Vec<(Bytes, Bytes)>,
     /// Whether the range was read to its end. A read that stops at a limit does not check for more.
     pub whole: bool,

@@ -34,7 +34,6 @@ pub struct Delivery {
     completions: Vec<Completion>,
 }
 
-/// The result of a load.
 pub type Loaded = (Ticket, Result<Option<bytes::Bytes>, StoreError>);
 
 impl Unfinished {
@@ -64,11 +63,11 @@ impl Unfinished {
         self.take(Queue::all, failed)
     }
 
-    /// Whether all batches are completed.
     pub fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }
 
+    /// Completes the first `how_many` batches of each queue, and drops the queues that become empty.
     fn take(&mut self, how_many: impl Fn(&Queue) -> usize, completion: impl Fn(Ticket) -> Completion) -> Vec<Delivery> {
         let taken = self.queues.iter_mut().filter_map(|queue| {
             let count = how_many(queue);
@@ -94,6 +93,7 @@ impl Queue {
         self.shard == shard && ptr::addr_eq(Arc::as_ptr(&self.sink), Arc::as_ptr(sink))
     }
 
+    /// The number of batches before the first one that needs a sync.
     fn up_to_the_first_synced(&self) -> usize {
         let needs_sync = |(_, durability): &(Ticket, Durability)| *durability == Durability::Synced;
         let first = self.waiting.iter().position(needs_sync);
@@ -106,7 +106,6 @@ impl Queue {
 }
 
 impl Delivery {
-    /// The completion of a load.
     pub fn of_load(
         sink: Arc<dyn CompletionSink>,
         ticket: Ticket,
@@ -115,19 +114,16 @@ impl Delivery {
         Self::of_loads(sink, vec![(ticket, value)])
     }
 
-    /// The completions of several loads.
     pub fn of_loads(sink: Arc<dyn CompletionSink>, loads: Vec<Loaded>) -> Self {
         let completions = loads.into_iter().map(|(ticket, value)| Completion::Loaded { ticket, value }).collect();
         Self { sink, completions }
     }
 
-    /// The completion of a range load.
     pub fn of_range(sink: Arc<dyn CompletionSink>, ticket: Ticket, read: Result<RangeRead, StoreError>) -> Self {
         let completions = vec![Completion::RangeLoaded { ticket, read }];
         Self { sink, completions }
     }
 
-    /// Delivers the completions in one call.
     pub fn deliver(self) {
         self.sink.complete(self.completions);
     }

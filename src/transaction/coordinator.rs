@@ -97,7 +97,7 @@ impl Transaction {
         }
     }
 
-    /// A transaction that reads keys which others keep changing.
+    /// Like `new`, but the prepares also return their values: for a snapshot read of keys that keep changing.
     pub fn reading(plan: Plan, record: KeyAddress, attempt: AttemptId) -> Self {
         Self { returns_values: true, ..Self::new(plan, record, attempt) }
     }
@@ -122,13 +122,13 @@ impl Transaction {
             }
             Phase::Preparing => {
                 let items = self.next_items();
-                // While it waits for one key, the attempt has intents only on lesser keys.
+                // Waiting for a single key can't deadlock: the attempt has intents only on lesser keys.
                 let on_conflict = if items.len() == 1 { OnConflict::Wait } else { OnConflict::Reply };
                 items.into_iter().map(|index| self.prepare(index, on_conflict)).collect()
             }
             Phase::Deciding(decision) => {
                 let mut steps = Vec::new();
-                // Other requests need not wait for the record of a failure.
+                // Discard the intents at once: other requests need not wait until the failure is recorded.
                 if matches!(decision, Decision::Failed { .. }) {
                     steps = self.discard_steps();
                     if failpoints::is_planted(PlantedBug::ForgetAFailedTransaction) {
@@ -143,7 +143,7 @@ impl Transaction {
         }
     }
 
-    /// The least key without an intent if it is contended, and else all keys up to the next contended one.
+    /// The items to prepare next, in key order: one contended key alone, or all keys before the next contended one.
     fn next_items(&self) -> Vec<usize> {
         let mut items = Vec::new();
         for &index in self.order.iter().filter(|index| self.keys[**index] == KeyState::Untouched) {
@@ -187,7 +187,7 @@ impl Transaction {
         if self.phase == Phase::Preparing {
             return self.prepared(replies);
         }
-        // A resolver settles an intent whose discard has failed.
+        // The last reply is the transaction record's. Failed discards before it are left to a resolver.
         let (record, version) = match replies.pop() {
             Some(Ok(StepReply::Record(record, version))) => (record, version),
             Some(Err(error)) => return self.give_up(error),
@@ -219,7 +219,7 @@ impl Transaction {
                 self.next_phase();
                 None
             }
-            // Two coordinators that kept beginning again would abort each other.
+            // Another coordinator has taken over. If this one restarted, the two would keep aborting each other.
             Some(_) if !is_own => {
                 let message = "a retry of the transaction is running at another node: send it again".to_owned();
                 let kind = ErrorKind::OutcomeUnknown;
@@ -238,8 +238,9 @@ impl Transaction {
         }
     }
 
-    /// Whether a commit with another fingerprint may be older than one of its buckets. The fingerprint alone does not
-    /// tell, since a coordinator of 1.1.0 writes none. `recorded` is the version of the transaction record.
+    /// Whether a commit with another fingerprint may predate a truncation, restore or creation of one of its buckets.
+    /// The fingerprint alone does not tell, since a coordinator of 1.1.0 writes none. `recorded` is the version of the
+    /// transaction record.
     fn may_have_lost(&self, results: &[ItemResult], recorded: u64) -> bool {
         let mut oldest = recorded;
         for (planned, result) in self.plan.items.iter().zip(results) {
@@ -250,6 +251,7 @@ impl Transaction {
         Ballot(oldest).round() < self.plan.round_floor && !failpoints::is_planted(PlantedBug::ReplayAcrossATruncation)
     }
 
+    /// Takes the replies to the prepares, and picks the next phase. Returns a reply only if the transaction gives up.
     fn prepared(&mut self, replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
         let mut failed = Vec::new();
         let mut refusal = None;
@@ -305,7 +307,8 @@ impl Transaction {
         self.phase = Phase::Deciding(Decision::Committed { results, intents });
     }
 
-    /// One rival usually has all the conflicting keys, and frees them together.
+    /// Marks keys as contended: at the first conflict only the first key, since one rival usually holds all and frees
+    /// them together; at the second all conflicting keys; and then every key.
     fn mark_contended(&mut self, conflicts: &[usize]) {
         let marked = match self.restarts {
             0 => &conflicts[..1],

@@ -26,8 +26,8 @@ pub struct KeyLocks {
 }
 
 impl KeyLocks {
-    /// The time that a client has to send its transaction, if its last try has taken so long. Beyond the cap, a
-    /// resolver would take the key lock for abandoned.
+    /// How long key locks wait for a client's transaction, given the duration of its last try. Beyond the cap, a
+    /// resolver would consider the locks abandoned.
     pub fn time(last_try_ms: u32) -> Duration {
         (TIME_MIN + 2 * Duration::from_millis(last_try_ms.into())).min(TRANSACTION_PATIENCE)
     }

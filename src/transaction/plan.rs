@@ -24,7 +24,7 @@ use crate::version::RequestId;
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub items: Vec<PlannedItem>,
-    /// A hash of the items, by which a retry differs from another transaction with the same request id.
+    /// A hash of the items, which tells a retry from another transaction with the same request id.
     pub(super) digest: u64,
     /// A hash of the request as its client means it, if retries may have other items; otherwise `digest`.
     pub canonical_digest: u64,
@@ -101,8 +101,9 @@ impl Plan {
         (keyspace.initial_n(), keyspace)
     }
 
-    /// The number of a first attempt: 32 bits of `random`, after a fingerprint of the request and of the buckets that it
-    /// has found (TRANSACTIONS.md, rules 11 and 11a). Nodes of 1.1.0 compare the record's digest, so that can't change.
+    /// The number of a first attempt: a 32-bit fingerprint of the request and its bucket ids, followed by `random`
+    /// (TRANSACTIONS.md, rules 11 and 11a). The fingerprint can't go into the record's digest, which nodes of 1.1.0
+    /// compare.
     pub fn attempt_number(&self, cluster: ClusterId, record: &KeyAddress, random: u32) -> u64 {
         let buckets = Vec::from_iter(self.items.iter().map(|planned| planned.bucket.id));
         let fingerprint = xxh3_64(&encode(&(self.canonical_digest, cluster.to_string(), &record.key, buckets)));

@@ -18,7 +18,8 @@ impl RunningAttempts {
         self.0.remove(&attempt);
     }
 
-    /// Whether others should wait for an attempt. A coordinator that reaches no quorum must not block keys until its timeout.
+    /// Whether an attempt has made progress within `TRANSACTION_PATIENCE`, so that others should wait for it. A
+    /// coordinator that reaches no quorum must not block keys until its timeout.
     pub fn is_made_by(&self, attempt: u64, now: Moment) -> bool {
         self.0.get(&attempt).is_some_and(|last| now.since(*last) < TRANSACTION_PATIENCE)
     }

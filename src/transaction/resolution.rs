@@ -10,7 +10,7 @@ pub type KeyStep = (KeyAddress, Step);
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnresolvedTransaction {
     pub owner: IntentOwner,
-    /// The key at which an intent was met; `None` if the transaction record was.
+    /// The key at which an intent was met; `None` if the transaction record was found instead.
     pub key: Option<KeyAddress>,
 }
 
@@ -89,6 +89,7 @@ impl Resolution {
         };
     }
 
+    /// The phase after the `Abort`: applies the intents if this attempt has committed, or else discards them.
     fn follow(&mut self, record: Option<TransactionRecord>) -> Phase {
         let Some(TransactionRecord { attempt, decision: Some(Decision::Committed { intents, .. }), .. }) = record
         else {

@@ -81,8 +81,8 @@ impl SnapshotRead {
     }
 }
 
-/// A key that is created and deleted has the version 0 both times. A get in the middle of a batch has the ballot of the
-/// batch's end, but not its version.
+/// Compares the versions and the ballots (in `context`) of two gets. Versions alone miss a key that was created and
+/// deleted in between. Ballots alone miss later writes of the get's batch, whose last ballot the get reports.
 fn is_unchanged((first, second): (&Got, &Got)) -> bool {
     first.version == second.version
         && (first.context == second.context || failpoints::is_planted(PlantedBug::CompareOnlyVersions))

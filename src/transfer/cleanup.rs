@@ -25,7 +25,8 @@ impl Cleanup {
         has_changed && (self.done != Some(view) || !(is_member && has_hints))
     }
 
-    /// Ends a cleanup pass. Returns the epoch in which the node is drained, or 0. Drained means the pass found nothing.
+    /// Ends a cleanup pass. Returns the view's epoch if the pass found no record (the node is drained), and otherwise
+    /// 0.
     pub fn passed(&mut self, view: View, pass: Delivered) -> u64 {
         self.done = (pass.tried == pass.delivered).then_some(view);
         if pass.tried == 0 { view.epoch } else { 0 }
@@ -41,8 +42,8 @@ pub struct DropProof {
 }
 
 impl DropProof {
-    /// Adds a record if `common`, the minimum of the owners' slice clocks, implies it. Returns false for any other
-    /// record, which has to be handed off.
+    /// Adds a record to the sum if `common`, the minimum of the owners' slice clocks, implies it. Returns false for any
+    /// other record, which has to be handed off.
     pub fn add(&mut self, key: &StoredKey, stored: &Bytes, common: &SliceClock) -> bool {
         let trusts = failpoints::is_planted(PlantedBug::DropUncoveredSlice);
         // The drop of a range would leave the index entries of an ordered bucket.

@@ -44,7 +44,6 @@ impl Completeness {
         self.is_rebuilding
     }
 
-    /// The generation of new origins.
     pub fn generation(&self) -> GenerationTag {
         self.copy_check.generation(self.store_state.generation)
     }
@@ -75,7 +74,6 @@ impl Completeness {
         has_lost
     }
 
-    /// Notes the end of an exchange.
     pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
         if self.is_rebuilding {
             self.progress.exchanged(peer, exchanged);

@@ -18,7 +18,6 @@ use crate::version::Record;
 /// The bytes of the two lengths before each key.
 const LENGTHS_LEN: usize = 8;
 
-/// The packed form of records.
 #[derive(Debug)]
 pub struct Page;
 
@@ -81,6 +80,7 @@ impl Page {
     }
 }
 
+/// Splits the next key and record off a page; `None` if the entry is cut short.
 fn take(rest: &mut Bytes) -> Option<(StoredKey, Bytes)> {
     let (key_len, record_len) = (rest.try_get_u32().ok()? as usize, rest.try_get_u32().ok()? as usize);
     let mut record = (key_len.checked_add(record_len)? <= rest.len()).then(|| rest.split_to(key_len + record_len))?;
@@ -130,7 +130,8 @@ impl NewTable {
         }
     }
 
-    /// The table of the records that a merge would store unchanged: the local slice clock proves none of them obsolete.
+    /// The table of the records that a merge would store unchanged: `is_known` accepts the key, and the local slice
+    /// clock covers none of the versions. Vote marks are cleared.
     pub fn finish(mut self, clock: &SliceClock, is_known: impl Fn(&StoredKey) -> bool) -> Table {
         let covers = |dot| clock.covers(dot);
         let is_new = |record: Record| !record.dots().any(covers) && !record.is_purgeable(covers);

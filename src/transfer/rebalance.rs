@@ -54,6 +54,7 @@ impl Rebalance {
         }
     }
 
+    /// Counts the slices that an exchange has copied from `peer`, if the peer had reached the copying phase of `view`.
     pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {
         let (epoch, phase) = (view.epoch, Phase::Copying);
         if view.phase == Phase::Stable || exchanged.view < (View { epoch, phase }) {
@@ -102,6 +103,7 @@ impl Rebalance {
         }
     }
 
+    /// Resets the progress if the epoch has changed.
     fn follow(&mut self, epoch: u64) {
         if self.epoch != epoch {
             self.epoch = epoch;
@@ -123,6 +125,7 @@ impl Rebalance {
     fn has_copied(&self, moved: &Move, ring: &Ring, list: &MemberList) -> bool {
         let merged = self.merged.get(&moved.slice);
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
+        // `Some(true)`: the owner could read all its records.
         let whole = moved.from.iter().filter(|owner| merged(owner) == Some(true));
         if failpoints::is_planted(PlantedBug::TransferFromOneOwner) {
             return whole.count() > 0;

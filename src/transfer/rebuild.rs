@@ -61,7 +61,6 @@ impl Rebuild {
         self.merged.clear();
     }
 
-    /// Notes that a peer has connected.
     pub fn heard(&mut self, peer: NodeId, state: RebuildState) {
         self.peers.insert(peer, state != RebuildState::Complete);
         match state {
@@ -70,7 +69,8 @@ impl Rebuild {
         }
     }
 
-    /// Notes the end of an exchange. An exchange from before the data loss was detected may have missed a queued write.
+    /// Counts the slices that an exchange has merged, but only if the peer stored its queued writes first. An exchange
+    /// from before the data loss was detected may have missed such a write.
     pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
         if !exchanged.includes_queued {
             return;
@@ -96,10 +96,12 @@ impl Rebuild {
     /// even if some records were corrupt: no other source is left.
     pub fn state(&self, slice: SliceId, owners: &[NodeId], w: usize, lost: &BTreeSet<NodeId>) -> SliceState {
         let merged = self.merged.get(&slice);
+        // `Some(true)`: all of the owner's records are merged. `Some(false)`: the owner may have had more.
         let merged = |owner: &NodeId| {
             if self.empty.contains(owner) { Some(true) } else { merged.and_then(|merged| merged.get(owner)).copied() }
         };
         let others = || owners.iter().filter(|owner| **owner != self.node);
+        // Whether the owner was rebuilding when it last connected; `None` if it has never connected.
         let is_new = |owner: &NodeId| self.peers.get(owner).copied();
         let whole = others().filter(|owner| merged(owner) == Some(true) && is_new(owner) == Some(false));
         let lost_at_most = w.saturating_sub(1);
@@ -108,6 +110,7 @@ impl Rebuild {
         if !owners.contains(&self.node) || all || whole.count() + lost_at_most >= owners.len() {
             return SliceState::Complete;
         }
+        // The cluster looks new if at least w owners, this one included, are rebuilding, and no loss is known.
         let new = others().filter(|owner| is_new(owner) == Some(true)).count();
         let all_known = others().all(|owner| merged(owner).is_some() || is_new(owner).is_none());
         if new + 1 > lost_at_most && new > 0 && all_known && !self.has_lost {

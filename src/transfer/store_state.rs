@@ -62,7 +62,6 @@ impl StoreState {
         decode_stored(bytes)
     }
 
-    /// Notes a start of the node.
     #[must_use]
     pub fn started(mut self, store: StoreId, incarnation: IncarnationId) -> Self {
         let start = self.age().map_or(1, |age| age.start + 1);
@@ -93,7 +92,6 @@ impl StoreState {
         self.peers.get(&peer).copied()
     }
 
-    /// The state without the ages of the peers' stores.
     #[must_use]
     pub fn without_peers(self) -> Self {
         Self { peers: BTreeMap::new(), ..self }
@@ -121,6 +119,7 @@ impl StoreState {
                 let is_same = start.incarnation == remembered.incarnation;
                 is_same && start.exchanges >= remembered.exchanges
             }
+            // A start before the oldest kept one is trusted. Any other unknown start shows a rollback.
             None => self.starts[0].start > remembered.start,
         };
         if is_known {
@@ -133,7 +132,8 @@ impl StoreState {
         true
     }
 
-    /// Handles a peer that remembers a different store for this node. An unknown store may be newer than this store.
+    /// Handles a peer that remembers a different store for this node. An unknown store may be newer than this store,
+    /// which then counts as having lost writes. Returns whether that loss is newly detected.
     fn check_other(&mut self, store: StoreId) -> bool {
         // The peer remembers the store of another node, which had this node's address before.
         if self.peers.values().any(|age| age.store == store) {

@@ -22,7 +22,8 @@ pub enum Holder {
     Watches(String),
 }
 
-/// The bytes are signed, since a release may be entered before the reservation that another thread has made.
+/// The bytes that each holder has reserved. They are signed, since a release may be entered before the reservation that
+/// another thread has made.
 #[derive(Debug)]
 pub struct MemoryLedger {
     limit: i64,
@@ -56,7 +57,7 @@ impl MemoryLedger {
         self.total.max(0).unsigned_abs()
     }
 
-    /// Enters bytes that these holders have taken together, or have released if `bytes` is negative.
+    /// Charges `bytes` once to the total, and to each of the `holders`. Negative `bytes` are a release.
     pub fn add(&mut self, holders: &[Holder], bytes: i64) {
         self.total += bytes;
         let share_max = self.limit / (MODEST_FACTOR + 1) * MODEST_FACTOR;
@@ -66,6 +67,7 @@ impl MemoryLedger {
                 self.overdraft += (before + bytes).max(share_max) - before.max(share_max);
             }
             match self.held.get_mut(holder) {
+                // The holder has released its last bytes.
                 Some(held) if *held == -bytes => _ = self.held.remove(holder),
                 Some(held) => *held += bytes,
                 None => _ = self.held.insert(holder.clone(), bytes),

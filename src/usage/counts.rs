@@ -48,7 +48,8 @@ pub(super) struct Count {
 }
 
 impl Count {
-    /// Replaces a record. The lengths are those of the live values; `None` for no record or a tombstone.
+    /// Updates the count for a changed record. The lengths are those of live values; `None` for no record or a
+    /// tombstone.
     #[inline]
     pub(super) fn replace(&mut self, key: &StoredKey, old_len: Option<u32>, new_len: Option<u32>) {
         let key_len = key.key_len() as u64;

@@ -60,7 +60,7 @@ impl Growth {
         Self::of_sizes(before.map_or(0, size), after.map_or(0, size))
     }
 
-    /// The effect of a write or a merge on a record.
+    /// The effect of a write or a merge on a record: `Frees` if it brings no new value or intent, or else by size.
     pub(crate) fn of_records(before: &Record, after: &Record) -> Self {
         let has_new_intent = after.intends_a_value() && !before.history().includes(after.history());
         if !has_new_intent && after.live().all(|version| before.history().contains(version.dot)) {
@@ -97,7 +97,8 @@ impl Growth {
     }
 }
 
-/// A value counts from its intent on, since an owner that has stored the intent must store its commit too.
+/// The size of a record's live values, or of its intent if larger: an owner that stores an intent must store its
+/// commit.
 fn size_of_record(record: &Record) -> usize {
     let live: usize = record.live().map(|version| size_of(version.len())).sum();
     let intended = record.unresolved().and_then(|unresolved| unresolved.intended_len);

@@ -27,6 +27,7 @@ impl HotKeySketch {
         Self { bucket, ..Self::default() }
     }
 
+    /// Counts a request. If the sketch overflows, every key loses one unit of weight, and keys at zero are evicted.
     pub fn count(&mut self, bucket: &Bucket, key: &[u8], is_write: bool) {
         if key.len() > bucket.key_len_max as usize || self.bucket.as_ref().is_some_and(|only| *only != bucket.name) {
             return;

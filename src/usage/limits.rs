@@ -14,8 +14,8 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Takes tokens if one is left, or fails with `RateLimited`. A refused request takes none, and later requests wait
-    /// for the tokens that were lacking.
+    /// Admits a request if at least one token is left, or fails with `RateLimited`. An admitted request takes all its
+    /// `tokens`, and any deficit delays later requests. A refused request takes none.
     pub fn admit(&mut self, bucket: &Bucket, tokens: u64, now: Moment) -> Result<(), RequestError> {
         let now_ns = now.as_micros().saturating_mul(1000);
         let cost_ns = SECOND_NS.checked_div(bucket.rate_limit.into()).unwrap_or(0);

@@ -48,7 +48,6 @@ impl Quantum {
         self.saturated_since.is_some_and(|since| now.since(since) < STALL)
     }
 
-    /// Whether another request may start.
     pub fn has_room(&self, now: Moment) -> bool {
         if failpoints::is_planted(PlantedBug::SkipTheFairQueue) {
             return true;
@@ -66,7 +65,6 @@ impl Quantum {
         self.reply_len = (7 * self.reply_len + len) / 8;
     }
 
-    /// Begins the next quantum.
     pub fn renew(&mut self) {
         self.spent_bytes = 0;
     }

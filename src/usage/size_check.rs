@@ -39,9 +39,9 @@ pub(super) struct Recounted {
 }
 
 impl SizeCheck {
-    /// Precedes the read of a range that begins at `from`. The store may not have the `uncommitted` records yet.
+    /// Call this before reading a range that begins at `from`. The store may not have the `uncommitted` records yet.
     pub(super) fn begin(&mut self, from: Bytes, uncommitted: Vec<LiveLen>) {
-        // Only a bound between two partitions is too short for a key.
+        // A bound too short for a key starts a partition, so count anew. Any other jump has skipped records.
         if StoredKey::bucket_of(&from).is_none() {
             self.counted = Some(Counts::default());
         } else if from != self.cursor {
@@ -51,6 +51,7 @@ impl SizeCheck {
         self.written = Some(uncommitted.into_iter().collect());
     }
 
+    /// Applies a concurrent write: to the recount if its key is counted already, or else to the range being read.
     #[inline]
     pub(super) fn replace(&mut self, key: &StoredKey, old_len: Option<u32>, new_len: Option<u32>) {
         if let Some(counted) = &mut self.counted
@@ -66,7 +67,7 @@ impl SizeCheck {
         }
     }
 
-    /// Counts the records of the range, which ends before `until`.
+    /// Counts the records of the range, which ends before `until`. Returns the partitions that are now fully counted.
     pub(super) fn end(&mut self, until: Bytes, mut records: Vec<LiveLen>) -> Recounted {
         let Some(written) = self.written.take() else {
             return Recounted::default();
@@ -77,6 +78,7 @@ impl SizeCheck {
         let mut counts = BTreeMap::new();
         match self.counted.take() {
             Some(counted) => _ = counts.insert(partitions.start, counted),
+            // Some records of the first partition were missed, so leave it out.
             None => partitions.start += 1,
         }
         for (key, len) in records {
@@ -91,7 +93,7 @@ impl SizeCheck {
     }
 }
 
-/// The partition of a key, or of the keys after a bound. No keyspace has the number 255.
+/// The partition of a key or a range bound. A bound with the unused keyspace number 255 belongs to the next partition.
 fn partition_of(bound: &[u8]) -> usize {
     match *bound {
         [high, low, u8::MAX, ..] => usize::from(u16::from_be_bytes([high, low])) + 1,

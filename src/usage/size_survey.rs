@@ -21,7 +21,6 @@ pub struct SizeSurvey<'a> {
 }
 
 impl<'a> SizeSurvey<'a> {
-    /// A survey by `node`.
     pub fn new(ring: &'a Ring, node: NodeId) -> Self {
         let missing = ring.slices().map(|slice| (slice, ring.placement(slice).readers().to_vec())).collect();
         Self { ring, node, missing, silent: BTreeSet::new(), sums: BTreeMap::new() }
@@ -32,6 +31,7 @@ impl<'a> SizeSurvey<'a> {
         let mut round = BTreeMap::<_, Vec<_>>::new();
         for (slice, owners) in &mut self.missing {
             owners.retain(|owner| !self.silent.contains(owner));
+            // The last owner is asked: this node if possible, or else a peer that this round asks anyway.
             owners.sort_by_key(|owner| (*owner == self.node, round.contains_key(owner)));
             if let Some(owner) = owners.pop() {
                 round.entry(owner).or_default().push(*slice);

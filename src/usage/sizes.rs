@@ -36,13 +36,14 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// Replaces a record. The lengths are those of the live values; `None` for no record or a tombstone.
+    /// Updates the sizes for a changed record. The lengths are those of live values; `None` for no record or a
+    /// tombstone.
     pub(crate) fn replace(&mut self, key: &StoredKey, old_len: Option<u32>, new_len: Option<u32>) {
         if old_len == new_len {
             return;
         }
         self.check.replace(key, old_len, new_len);
-        // Overwrites fill the levels of the store, which then compacts by itself.
+        // Only removals count as freed: overwrites fill the levels of the store, which then compacts by itself.
         if new_len.is_none() {
             self.freed_bytes += u64::from(old_len.unwrap_or(0));
         }
@@ -69,6 +70,7 @@ impl Sizes {
     /// Replaces all counts of a partition. Returns whether a size has changed.
     fn set(&mut self, partition: PartitionId, mut new: Counts) -> bool {
         let counts = counts_of(&mut self.partitions, partition);
+        // A bucket that is missing from `new` gets the size zero.
         for count in &counts.0 {
             new.entry(count.bucket, count.keyspace);
         }
@@ -160,7 +162,7 @@ impl Sizes {
         Some((partition, large.map(|count| (count.bucket, count.large)).collect()))
     }
 
-    /// Precedes the scrub's read of a range. The store may not have the `uncommitted` records yet.
+    /// Call this before the scrub reads a range. The store may not have the `uncommitted` records yet.
     pub(crate) fn begin_check(&mut self, from: Bytes, uncommitted: Vec<LiveLen>) {
         self.check.begin(from, uncommitted);
     }
@@ -170,7 +172,7 @@ impl Sizes {
         self.check = SizeCheck::default();
     }
 
-    /// Takes the records of the scrub's range, which ends before `until`. Corrects and returns the wrong partitions.
+    /// Recounts the scrub's range, which ends before `until`. Corrects wrong sizes, and returns their partitions.
     pub(crate) fn end_check(&mut self, until: Bytes, records: Vec<LiveLen>) -> Vec<PartitionId> {
         let Recounted { partitions, mut counts } = self.check.end(until, records);
         let used = self.partitions.len().max(counts.last_key_value().map_or(0, |(last, _)| last + 1));

@@ -12,7 +12,6 @@ use std::time::Duration;
 use crate::limits::{EXTENSION_DELAY_MAX, EXTENSION_DELAY_MIN};
 use crate::time::Moment;
 
-/// Limit of an actor's restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestartRule {
     /// The most restarts within the window.
@@ -43,7 +42,7 @@ impl RestartBudget {
         self.recent.len() <= self.rule.restarts_max as usize
     }
 
-    /// The delay before an extension restarts.
+    /// The delay before an extension restarts, which doubles with each recent failure up to a limit.
     pub fn delay(&self) -> Duration {
         let earlier = u32::try_from(self.recent.len()).unwrap_or(u32::MAX);
         let doubled = 1_u32.checked_shl(earlier.saturating_sub(1));

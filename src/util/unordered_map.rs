@@ -12,7 +12,6 @@ use std::hash::{BuildHasher, Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Values by key, without an order.
 #[derive(Clone, Debug)]
 pub(crate) struct UnorderedMap<K, V> {
     entries: HashMap<K, V, Seed>,
@@ -26,7 +25,6 @@ impl<K: Eq + Hash, V> Default for UnorderedMap<K, V> {
 }
 
 impl<K: Eq + Hash, V> UnorderedMap<K, V> {
-    /// An empty map with this seed for its hash.
     pub(crate) fn seeded(seed: u64) -> Self {
         let entries = HashMap::with_hasher(Seed(seed));
         Self { entries }
@@ -76,7 +74,6 @@ impl<K: Eq + Hash, V> UnorderedMap<K, V> {
     }
 }
 
-/// Seed of the hash.
 #[derive(Clone, Copy, Debug)]
 struct Seed(u64);
 

@@ -27,8 +27,8 @@ impl Record {
         Ok(if is_changed { record.encode() } else { bytes })
     }
 
-    /// One record for each live value or intent, whose merge has all these values. The history of replaced values is dropped,
-    /// which is safe only in a cluster that has never had the replaced values.
+    /// Splits the record into one record for each live value or intent; merging the parts restores all values. The
+    /// history of replaced values is dropped, which is safe only in a cluster that has never had the replaced values.
     pub fn split(&self) -> impl Iterator<Item = Self> {
         let has_data =
             |version: &&Version| matches!(version.value, Value::Live { .. }) || version.extras.unresolved.is_some();

@@ -38,7 +38,7 @@ pub struct Context {
     /// The set holds the dedup ids that the client has read, and the ids of the retried writes that the context covers.
     /// After a read of a buffered bucket or of too few owners, the set also holds the ids of all other values read.
     pub dedup_ids: DedupIds,
-    /// What dots can't tell of a data type: how far the client has seen each run of a counter.
+    /// For a counter, how far the client has seen each run of increments, which dots can't express.
     pub observed: Option<Bytes>,
 }
 
@@ -178,7 +178,6 @@ const PURPOSE: &[u8] = b"digest of the secret";
 const ACCESS_KEY_PURPOSE: &[u8] = b"secret of an access key";
 
 impl ContextSecret {
-    /// The digest of this secret in a cluster.
     pub fn digest(&self, cluster: ClusterId) -> SecretDigest {
         let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(PURPOSE);

@@ -117,7 +117,6 @@ impl DedupIds {
         news
     }
 
-    /// These ids without the id of one write.
     #[must_use]
     pub fn without(mut self, request: RequestId) -> Self {
         if self.contains(request) {
@@ -126,7 +125,6 @@ impl DedupIds {
         self
     }
 
-    /// Removes the ids of ended writes.
     pub fn remove(&mut self, ended: &EndedWrites) {
         self.retain(|id| !ended.0.contains(&id));
     }
@@ -140,13 +138,13 @@ impl DedupIds {
         self.retried = all.retried;
     }
 
-    /// The length of the encoded ids in bytes.
     pub fn encoded_len(&self) -> usize {
         let count = usize::from(!self.retried.is_empty());
         count + SHORT_ID_LEN * self.len + self.retried.encoded_len()
     }
 
-    /// Encodes the ids, eight bytes each. If any ids are pinned, a leading byte counts them, and they come last.
+    /// Encodes the ids, eight bytes each. If any ids are pinned, a leading byte counts the unpinned ids, and the pinned
+    /// ids come last.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.encoded_len());
         if !self.retried.is_empty() {

@@ -188,7 +188,6 @@ impl Record {
         self.versions.first()?.extras.register.as_deref()
     }
 
-    /// Whether an encoded record is a register.
     pub(super) fn is_register(bytes: &[u8]) -> bool {
         bytes.first().is_some_and(|format| format & REGISTER != 0)
     }
@@ -213,7 +212,7 @@ impl Record {
         FeedDot::read(&mut &bytes.last_chunk::<{ FeedDot::LEN }>().filter(|_| has_feed_dot(bytes))?[..])
     }
 
-    /// A verified record with this feed dot. The dot is no part of the digest.
+    /// Sets or, with `None`, removes the feed dot of a verified record. The dot is not part of the digest.
     pub fn with_feed_dot(record: Bytes, dot: Option<FeedDot>) -> Bytes {
         let len =
             record.len().saturating_sub(if has_feed_dot(&record) { FEED_DOT_HEADER.len() + FeedDot::LEN } else { 0 });
@@ -286,6 +285,7 @@ impl FieldReader<'_> {
     }
 }
 
+/// Whether a format byte has a valid combination of flags: both bits of each, and `VOTE` only with `REGISTER`.
 fn is_flagged(format: u8) -> bool {
     [0, EXPIRES].contains(&(format & EXPIRES))
         && [FORMAT, FORMAT | REGISTER, FORMAT | REGISTER | VOTE].contains(&(format & !EXPIRES))
@@ -388,24 +388,16 @@ impl From<Malformed> for Cause {
 /// An invalid encoded record. Such a record is neither served to clients nor sent to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The record is shorter than its header.
     #[error("a record of {len} bytes is under the minimum of {BODY_AT}")]
     TooShort { len: usize },
-    /// Unsupported format.
     #[error("record format {format} is unknown, only {FORMAT} is supported")]
     UnknownFormat { format: u8 },
     /// The bytes have changed since they were written.
     #[error("checksum mismatch: stored {stored:08x}, computed {computed:08x}")]
-    Checksum {
-        /// The checksum in the record.
-        stored: u32,
-        /// The checksum computed from the record's bytes.
-        computed: u32,
-    },
+    Checksum { stored: u32, computed: u32 },
     /// The flags in the first byte contradict the versions.
     #[error("the record has the flags {stored:02x}, but its versions need {computed:02x}")]
     Flags { stored: u8, computed: u8 },
-    /// Unsupported kind of version.
     #[error("version tag {tag} is unknown")]
     UnknownTag { tag: u64 },
     /// The dedup ids are not a list of short ids.

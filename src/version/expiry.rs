@@ -26,7 +26,7 @@ impl Record {
         self.live().filter(move |version| !version.has_expired(now))
     }
 
-    /// Refuses to tell which versions are visible without a time.
+    /// Fails if `now` is unknown and a live version has an expiry, since its visibility can't be decided.
     pub fn check_time(&self, now: WallTime) -> Result<(), RequestError> {
         if now == WallTime::UNKNOWN && self.live().any(|version| version.expiry().is_some()) {
             return Err(RequestError::TimeUnverified);
@@ -43,7 +43,8 @@ impl Record {
         Self::decode_unchecked(record).ok()?.live().filter_map(Version::expiry).min()
     }
 
-    /// The time at which the job `gc` has to look at a verified record: its first expiry, unless it is unresolved.
+    /// The time at which the job `gc` has to look at a verified record: the due time if the record is unresolved, and
+    /// otherwise its first expiry.
     pub fn due_time_of(record: &Bytes) -> Option<WallTime> {
         record.first().filter(|format| **format & EXPIRES != 0)?;
         if let Some(expiry) = Self::register_expiry(record) {

@@ -111,7 +111,6 @@ impl<'body> FieldReader<'body> {
         Ok(Some(Box::new(Attributes::deserialize(&mut reader)?)))
     }
 
-    /// Checks that no bytes are left after the last field.
     pub(super) fn end(self) -> Result<(), Malformed> {
         match self.0.len() {
             0 => Ok(()),

@@ -50,7 +50,6 @@ impl History {
         }
     }
 
-    /// Adds every dot of another set.
     pub fn join(&mut self, other: &Self) {
         for (origin, counter) in other.covered() {
             self.cover(origin, counter);

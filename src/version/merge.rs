@@ -90,7 +90,6 @@ impl Record {
         self.sort();
     }
 
-    /// Marks the version of a write that was retried.
     pub fn mark_repeated(&mut self, request: RequestId) {
         let mut versions = self.versions.iter_mut();
         if let Some(version) = versions.find(|version| version.request == request) {
@@ -122,6 +121,7 @@ impl Record {
     }
 
     /// Removes the versions that either record has replaced, aliases included, and adds their ids to the dedup ids.
+    /// Adds the other record's remaining versions, and returns the number of dedup ids evicted.
     fn merge_siblings(&mut self, other: &Self) -> usize {
         let replaced: Vec<_> = self.replaced_between(other).map(|version| version.request).collect();
         let gone = BTreeSet::from_iter(&replaced);
@@ -195,6 +195,7 @@ impl Version {
             self.value = other.value.clone();
         }
         // The time to live counts from the first attempt that has arrived, and not from one that was delayed.
+        // `wrapping_sub(1)` makes zero, which means no expiry, compare as the latest.
         if other.extras.expires_ms.wrapping_sub(1) < self.extras.expires_ms.wrapping_sub(1) {
             self.extras.clone_from(&other.extras);
         }

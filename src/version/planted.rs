@@ -3,7 +3,6 @@
 use super::{ConflictRule, DedupIds, Losses, Record, Stamp, Version};
 use crate::failpoints::{self, PlantedBug};
 
-/// Planted bugs that affect merges.
 const BUGS: [PlantedBug; 7] = [
     PlantedBug::DropASibling,
     PlantedBug::LastWriterWins,

@@ -18,7 +18,6 @@ pub struct Version {
     pub aliases: Vec<Dot>,
     /// True if a retry of the write has created or found this version.
     pub repeated: bool,
-    /// The client's id for the write.
     pub request: RequestId,
     /// The time of the write in a last-writer-wins bucket, its ballot in a linearizable one, and otherwise zero.
     pub stamp: Stamp,
@@ -86,7 +85,6 @@ impl Version {
         }
     }
 
-    /// Whether value and attributes are empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -121,7 +119,6 @@ impl Record {
         Self::default()
     }
 
-    /// Dots that the record has seen.
     pub fn history(&self) -> &History {
         &self.history
     }
@@ -152,7 +149,6 @@ impl Record {
         self.versions.iter().flat_map(Version::dots)
     }
 
-    /// The greatest stamp of the versions.
     pub fn stamp(&self) -> Stamp {
         self.versions.iter().map(|version| version.stamp).max().unwrap_or_default()
     }
@@ -200,7 +196,6 @@ impl Record {
         dedup_ids
     }
 
-    /// The version that a request has written.
     pub fn written_by(&self, request: RequestId) -> Option<&Version> {
         self.versions.iter().find(|version| version.request == request)
     }
@@ -238,7 +233,6 @@ impl Record {
         have_ended.then(|| EndedWrites::new(&self.dedup_ids, live))
     }
 
-    /// Removes the dedup ids of ended writes.
     pub fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.dedup_ids.remove(ended);
     }

@@ -21,7 +21,7 @@ const NONCE_LEN: usize = 16;
 const TAG_LEN: usize = 16;
 
 impl ContextSecret {
-    /// An empty cursor, which ends a listing, stays empty.
+    /// Encrypts a cursor. An empty cursor, which ends a listing, stays empty.
     pub fn seal_cursor(&self, cursor: &[u8]) -> Bytes {
         if cursor.is_empty() {
             return Bytes::new();
@@ -32,7 +32,7 @@ impl ContextSecret {
         [&nonce[..], &sealed].concat().into()
     }
 
-    /// Refuses all bytes but those of [`Self::seal_cursor`] with this secret.
+    /// Decrypts a cursor. Fails unless [`Self::seal_cursor`] has made it with an accepted secret.
     pub fn open_cursor(&self, sealed: &[u8]) -> Result<Bytes, CursorError> {
         match sealed.split_first_chunk() {
             _ if sealed.is_empty() => Ok(Bytes::new()),
@@ -52,7 +52,8 @@ impl ContextSecret {
         XChaCha20Poly1305::new(&key.into())
     }
 
-    /// Read as the signed bytes of a context, each purpose has an impossible key length.
+    /// A keyed hash. It can't equal a context's signature: parsed as a context, each `purpose` has an impossible key
+    /// length.
     fn derive(&self, purpose: &[u8], input: &[u8]) -> [u8; 16] {
         let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(purpose);

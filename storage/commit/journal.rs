@@ -20,7 +20,6 @@ pub(crate) trait Journal {
 // end of the log, but silently loses synced writes when the disk has damaged the middle of the log. The synced mark
 // tells the two cases apart.
 
-/// The name of the synced mark's file in the store's directory.
 pub(crate) const FILE: &str = "cartwheel.synced";
 
 /// The synced mark for a store whose logs are missing: higher than any write number.
@@ -63,7 +62,6 @@ impl SyncedMark {
         mark.sync()
     }
 
-    /// Waits until the mark is on the disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.file.sync_all()
     }

@@ -60,6 +60,7 @@ impl Backlog {
     }
 }
 
+/// Where `amount` lies between `due` (0.0) and `full` (1.0), clamped to that range.
 fn share(amount: u64, due: u64, full: u64) -> f64 {
     (amount.saturating_sub(due) as f64 / (full - due) as f64).min(1.0)
 }
@@ -68,7 +69,7 @@ fn share(amount: u64, due: u64, full: u64) -> f64 {
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
-/// Samples the store until the sender of `closed` is dropped.
+/// Sets the urgency of the compaction throttle at each sample, until the sender of `closed` is dropped.
 pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     let sample = || {
         let (is_stalled, backlog) = (stats::is_stalled(engine), Backlog::of(engine));

@@ -22,7 +22,7 @@ const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 /// moves under one byte for each byte written, and the files stay under twice the live data.
 const BUSY_PERCENT: u64 = 30;
 
-/// The same on an idle store or a low disk.
+/// The percentage of garbage that is allowed on an idle store or a low disk.
 const EAGER_PERCENT: u64 = 12;
 
 /// A store is idle if no blob has changed, and no pass has run, for this long.
@@ -90,6 +90,7 @@ pub(crate) fn run(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
         if engine.blobs.is_used()
             && let Err(error) = collector.step(disk.usage().pressure() >= DiskPressure::Low)
+            // Log an error only if it differs from the last one.
             && std::mem::replace(&mut logged, error.to_string()) != logged
         {
             tracing::warn!(%error, "could not collect the garbage in blob files");
@@ -112,6 +113,7 @@ struct Collector<'a> {
 }
 
 impl Collector<'_> {
+    /// Compacts the blobs' keys to reveal garbage, if due, and collects if there is enough. `is_low`: the disk is low.
     fn step(&mut self, is_low: bool) -> io::Result<()> {
         let changes = self.engine.blobs.changes();
         if std::mem::replace(&mut self.changes, changes) != changes {
@@ -151,7 +153,7 @@ impl Collector<'_> {
         if !self.damaged.is_empty() || !is_intact() {
             self.check_live_blobs()?;
         }
-        // RocksDB rounds the number of files down.
+        // The cutoff is a fraction of all files. Add half a file, since RocksDB rounds the number of files down.
         let cutoff = ((files as f64 + 0.5) / sizes.len() as f64).min(1.0).to_string();
         self.set(&[("enable_blob_garbage_collection", "true"), ("blob_garbage_collection_age_cutoff", &cutoff)]);
         let compacted = self.compact();
@@ -159,13 +161,14 @@ impl Collector<'_> {
         compacted
     }
 
-    /// Reads the live blobs, and gives the damaged ones to the scrub. The next call goes on at the first of those.
+    /// Reads the live blobs, and fails if any is damaged. The scrub gets their keys; the next call resumes at the
+    /// first.
     fn check_live_blobs(&mut self) -> io::Result<()> {
         let from = self.damaged.first().cloned().unwrap_or_default();
         let mut damaged = Vec::new();
         for entry in self.engine.entries(Family::Objects, &from, &KEY).map_err(io::Error::other)? {
             let (key, record) = entry.map_err(io::Error::other)?;
-            // While the scrub has not repaired the first one, a further pass over the store would find the same blobs.
+            // An empty record is a damaged blob. If the first known one is still damaged, reuse the last scan's list.
             if record.is_empty() && key == from {
                 damaged = std::mem::take(&mut self.damaged);
                 break;

@@ -41,6 +41,7 @@ impl CpuYield {
         }
     }
 
+    /// Yields, unless the task has used up its allowance for waiting. `timed_yield` returns how long the yield took.
     fn end_step(&mut self, now: Instant, timed_yield: impl FnOnce() -> Duration) {
         #[cfg(test)]
         tests::STEPS.set(tests::STEPS.get() + 1);

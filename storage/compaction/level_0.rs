@@ -53,7 +53,7 @@ impl Limits {
         self.change_to(self.lowered(level_0, is_paused), engine)
     }
 
-    /// The limits after one more quiet period.
+    /// The limits after one more `QUIET` period without an ingestion. `is_paused`: the backlog pauses transfers.
     fn lowered(self, LevelSize { tables, bytes }: LevelSize, is_paused: bool) -> Self {
         let quiet_periods = match self {
             Self::Normal => return self,
@@ -77,6 +77,7 @@ impl Limits {
         }
     }
 
+    /// Applies `limits` to the compaction throttle and to RocksDB's triggers for level 0, and returns `limits`.
     fn change_to(self, limits: Self, engine: &Engine) -> Self {
         engine.throttle.set_ingesting(limits.throttles_compactions());
         let tables = limits.tables(engine.raised_limits);
@@ -124,14 +125,14 @@ impl LevelSize {
         text.lines().find_map(|line| Self::parse(line, level)).unwrap_or_default()
     }
 
-    /// The level into which level 0 is compacted.
+    /// The size of the base level, into which level 0 is compacted.
     pub(crate) fn of_base(engine: &Engine, family: Family) -> Self {
         let handle = engine.handle(family, StoreOperation::Read).ok();
         let base = handle.and_then(|own| engine.db.property_int_value_cf(own, BASE_LEVEL).ok()?);
         base.map_or_else(Self::default, |base| Self::of(engine, family, base))
     }
 
-    /// A line has a level, its number of tables, and its size in MiB.
+    /// Parses a line of `LEVELSTATS` (level, tables, MiB); `None` unless the line is about the level `wanted`.
     fn parse(line: &str, wanted: u64) -> Option<Self> {
         let mut numbers = line.split_whitespace().map(|word| word.parse::<u64>().ok());
         let (level, tables, mebibytes) = (numbers.next()??, numbers.next()??, numbers.next()??);

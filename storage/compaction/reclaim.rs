@@ -68,7 +68,7 @@ fn reclaim(engine: &Engine, disk: DiskUsage, waves: &mut Waves, mark: &Path) -> 
     }
 }
 
-/// Compacts the ranges of dropped slices, once their number is the same as at the last call.
+/// Compacts the ranges of dropped slices and removes their marker files, once their count is still `seen`.
 fn reclaim_dropped(engine: &Engine, partitions: u32, seen: &mut usize, mark: &Path) -> io::Result<()> {
     let mut slices = list(engine.path())?;
     if std::mem::replace(seen, slices.len()) != slices.len() || slices.is_empty() {
@@ -86,8 +86,8 @@ fn reclaim_dropped(engine: &Engine, partitions: u32, seen: &mut usize, mark: &Pa
     attempt(mark, BACKOFF, || flushing(engine, || ranges.iter().all(compact)))
 }
 
-/// Runs a compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
-/// moment, so the flush is requested repeatedly.
+/// Runs `compact`, and requests flushes until it returns: a compaction first waits for a flush, which RocksDB may drop
+/// if another flush begins at the same moment.
 pub(super) fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
     let (running, ended) = sync_channel::<()>(0);
     thread::scope(|scope| {
@@ -117,6 +117,7 @@ pub(super) fn attempt(mark: &Path, backoff: Duration, compact: impl FnOnce() -> 
         Ok(last) if last.len() > 0 && last.modified().is_ok_and(is_recent) => {
             return Err(postponed());
         }
+        // The last compaction crashed, or failed long ago. Write the backoff now, in case this one crashes too.
         Ok(_) => back_off()?,
         Err(_) => fs::write(mark, "")?,
     }
@@ -161,7 +162,7 @@ struct Rate {
 }
 
 impl Rate {
-    /// Takes a sample. Deletes never stop entirely, so an eighth of the peak counts as their end.
+    /// Takes a sample. Returns whether the growth is down to an eighth of its peak: deletes never stop entirely.
     fn has_fallen(&mut self, count: u64) -> bool {
         let growth = count.saturating_sub(self.last);
         self.last = count;
@@ -182,6 +183,7 @@ struct Waves {
 }
 
 impl Waves {
+    /// Takes a sample. Returns whether to compact now: there is much garbage, and the wave has ended or lasts too long.
     fn has_ended(&mut self, garbage: Garbage) -> bool {
         let removals_have_fallen = self.removals.has_fallen(garbage.entries.removals);
         let bytes_have_fallen = self.freed_bytes.has_fallen(garbage.freed_bytes);
@@ -203,12 +205,13 @@ impl Waves {
 // Dropped slices whose space has not returned yet. A range deletion starts no compaction, so each dropped slice has an
 // empty file until its range is compacted.
 
-/// The name of such a file begins with this, and goes on with `PARTITION-N`.
+/// A dropped slice's marker file is named by this prefix and `PARTITION-KEYSPACE`.
 const PREFIX: &str = "cartwheel.dropped-";
 
 /// Slices are compacted one by one only if they have this many bytes: the two tables at a range's ends are rewritten.
 const APART_BYTES_MIN: u64 = 128 << 20;
 
+/// Creates the marker file of a dropped slice.
 pub(crate) fn note(directory: &Path, SliceId { partition, keyspace: Keyspace(n) }: SliceId) {
     if let Err(error) = File::create(directory.join(format!("{PREFIX}{}-{n}", partition.0))) {
         tracing::warn!(%error, "the space of a dropped slice returns only with later compactions");
@@ -224,7 +227,7 @@ pub(crate) fn list(directory: &Path) -> io::Result<BTreeMap<SliceId, PathBuf>> {
     Ok(named(directory, PREFIX)?.into_iter().filter_map(parse).collect())
 }
 
-/// The key ranges to compact for these slices, which are in order and have about `slice_bytes` each.
+/// The key ranges to compact for sorted slices of about `slice_bytes`: one each, or one for all if they are small.
 pub(crate) fn ranges(slices: impl Iterator<Item = SliceId>, slice_bytes: u64) -> Vec<(Bytes, Bytes)> {
     let each = slices.map(StoredKey::range_of);
     if slice_bytes >= APART_BYTES_MIN {

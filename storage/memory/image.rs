@@ -15,7 +15,6 @@ pub struct Image {
 }
 
 impl Image {
-    /// Applies all changes of a batch, in order.
     pub fn apply(&mut self, batch: &Batch) {
         if let Some(bulk) = &batch.bulk {
             self.apply_bulk(bulk);
@@ -76,6 +75,7 @@ impl Image {
 
     pub(super) fn range(&self, range: &Range) -> RangeRead {
         let mut select = range.selection.as_ref().map(Selection::selector);
+        // Imitates the seek of an iterator: keys below `sought` are skipped without asking the selector.
         let mut sought: &[u8] = &[];
         let is_taken =
             |(key, _): &(Bytes, Bytes)| match select.as_mut().filter(|_| **key >= *sought).map(|select| select(key)) {
@@ -90,7 +90,7 @@ impl Image {
         read
     }
 
-    /// Damages a value, unless it is absent or empty.
+    /// Flips a bit of a value. Returns false if the value is absent or empty.
     pub(super) fn corrupt(&mut self, family: Family, key: &[u8], at: usize) -> bool {
         let family = self.families.get_mut(&family);
         match family.and_then(|map| map.get_mut(key)) {

@@ -87,7 +87,6 @@ impl MemoryStore {
         self.state().written(family, key)
     }
 
-    /// The number of written keys of a family.
     pub fn count(&self, family: Family) -> usize {
         self.state().count(family)
     }

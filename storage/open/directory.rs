@@ -125,7 +125,8 @@ fn foreign_file(path: &Path) -> io::Result<Option<String>> {
     }
     Ok(None)
 }
-/// Returns the identity of the store. A new store saves the wanted identity durably.
+/// Checks the store's identity and fixed settings against the wanted ones, and returns the identity. A new store saves
+/// both, and an existing store saves an allowed change of the settings.
 pub(crate) fn identity(
     engine: &Arc<Engine>,
     path: &Path,

@@ -19,22 +19,10 @@ pub enum OpenError {
     /// The store is already open, in this process or another.
     #[error("{} is already open: only one process can use it", path.display())]
     AlreadyOpen { path: PathBuf },
-    /// The store holds another node's data.
     #[error("{} belongs to {found}, not to {wanted}", path.display())]
-    BelongsToAnotherNode {
-        path: PathBuf,
-        /// The node id in the store.
-        found: NodeId,
-        wanted: NodeId,
-    },
-    /// The store holds another cluster's data.
+    BelongsToAnotherNode { path: PathBuf, found: NodeId, wanted: NodeId },
     #[error("{} belongs to cluster {found}, not to {wanted}", path.display())]
-    BelongsToAnotherCluster {
-        path: PathBuf,
-        /// The cluster id in the store.
-        found: ClusterId,
-        wanted: ClusterId,
-    },
+    BelongsToAnotherCluster { path: PathBuf, found: ClusterId, wanted: ClusterId },
     /// A setting that is fixed at creation differs between the store and the configuration.
     #[error("{} was created with {conflict}", path.display())]
     SettingDiffers {
@@ -42,35 +30,23 @@ pub enum OpenError {
         /// The setting, the store's value and the configured value.
         conflict: SettingConflict,
     },
-    /// The store was written by a version with another format.
     #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
     /// The store's identity has a wrong length or checksum.
     #[error("the identity of {} ({len} bytes) is damaged", path.display())]
     DamagedIdentity { path: PathBuf, len: usize },
-    /// The store holds data without an identity.
     #[error("{} holds data but no store identity", path.display())]
     NoIdentity { path: PathBuf },
-    /// The recorded fixed settings can't be read.
     #[error("the fixed settings recorded in {} can't be read: {cause}", path.display())]
     DamagedSettings { path: PathBuf, cause: String },
     /// The directory is not empty, but its database is missing or damaged.
     #[error("{} is not a store: it contains other files, such as {file}", path.display())]
-    NotAStore {
-        path: PathBuf,
-        /// One of the unexpected files in the directory.
-        file: String,
-    },
-    /// RocksDB refuses to open the store.
+    NotAStore { path: PathBuf, file: String },
     #[error("RocksDB can't open {}: {source}", path.display())]
     RocksDb { path: PathBuf, source: rocksdb::Error },
     /// The manifest, RocksDB's list of files, is damaged.
     #[error("{} is damaged at byte {at}", path.display())]
-    DamagedManifest {
-        path: PathBuf,
-        /// The position of the damaged record.
-        at: u64,
-    },
+    DamagedManifest { path: PathBuf, at: u64 },
     /// A table is missing, in which case `found` is zero, or has another length than the manifest records.
     #[error("{} is missing or damaged: {found} of its {expected} bytes are there", path.display())]
     DamagedTable { path: PathBuf, expected: u64, found: u64 },
@@ -80,13 +56,7 @@ pub enum OpenError {
         "the log of {} is damaged: writes up to number {synced} were synced, but only those up to {found} are readable",
         path.display()
     )]
-    LostSynced {
-        path: PathBuf,
-        /// The number of the last write that was synced.
-        synced: u64,
-        /// The number of the last readable write.
-        found: u64,
-    },
+    LostSynced { path: PathBuf, synced: u64, found: u64 },
     /// The write-ahead logs are missing, and with them the unflushed writes.
     #[error("{} has lost its *.log files, which hold the last writes", path.display())]
     LogsMissing { path: PathBuf },
@@ -120,7 +90,6 @@ impl OpenError {
         is_disk_full(&self.to_string())
     }
 
-    /// Converts an identity error, adding the store's path.
     pub(crate) fn of_identity(path: PathBuf, error: IdentityError) -> Self {
         match error {
             IdentityError::AnotherNode { found, wanted } => Self::BelongsToAnotherNode { path, found, wanted },

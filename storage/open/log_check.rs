@@ -77,6 +77,7 @@ fn files(path: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     paths.filter(|path| path.as_ref().map_or(true, is_wanted)).collect()
 }
 
+/// Gives each damaged record of an unusual kind a usual kind, rescanning from that record's block after each change.
 fn make_usual(log: &Path) -> io::Result<()> {
     let (mut file, mut block) = (File::open(log)?, 0);
     while let Some(at) = find_damage(&file, block, damage_in)? {
@@ -156,7 +157,7 @@ pub(crate) fn masked_crc(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes).rotate_right(15).wrapping_add(DELTA)
 }
 
-/// Compares the length of each table with the length in the manifest.
+/// Fails if a table file is missing, or has another length than the manifest records.
 pub(crate) fn check_tables(db: &DB, directory: &Path) -> Result<(), OpenError> {
     let tables = || db.live_files().map_err(|source| OpenError::RocksDb { path: directory.to_owned(), source });
     for LiveFile { name, size, .. } in tables()? {

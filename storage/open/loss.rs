@@ -24,7 +24,7 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?.into_iter().map(|(key, _)| key);
     let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
-    // The indexes may have lost entries too, but those of all partitions would not fit into one batch.
+    // Mark every partition, so that `recover_ingestions` rebuilds the indexes: they would not fit into one batch.
     for partition in 0..partitions {
         File::create(engine.path().join(format!("{MARKER}{partition}-0"))).map_err(unmarked)?;
     }

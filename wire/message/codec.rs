@@ -63,8 +63,8 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Exact<T> {
     }
 }
 
-/// Decodes a list of items that take a byte or two in a body, and tens of bytes in memory. A list that is only a little
-/// over its own limit is left to the check that has a typed error for it.
+/// Decodes a list of at most 2048 items, since an item takes a byte or two in a body but tens of bytes in memory. The
+/// cap is above each list's own limit, so that a slightly longer list still gets its typed error.
 pub(crate) fn short_list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
     const ITEMS_MAX: usize = 2048;
 

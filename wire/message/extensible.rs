@@ -67,6 +67,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Extensible<V> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<V::Value, A::Error> {
         let known = self.0.visit_seq(&mut fields)?;
+        // Further elements are fields of a newer version. Nil ones are always skipped.
         while let Some(field) = fields.next_element::<Option<IgnoredAny>>()? {
             if field.is_some() && self.1 == Unknown::Refused {
                 return Err(super::codec::unknown_field("an array has a further element that is not nil"));

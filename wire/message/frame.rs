@@ -38,7 +38,6 @@ impl Flags {
     /// The last chunk of a larger frame.
     pub const LAST_CHUNK: Self = Self(4 | 8);
 
-    /// Whether this combination of bits is defined.
     fn is_known(self) -> bool {
         matches!(self, Self::REQUEST | Self::REPEATED | Self::REPLY | Self::ERROR | Self::CHUNK | Self::LAST_CHUNK)
     }
@@ -48,17 +47,14 @@ impl Flags {
         self.0 & Self::REPLY.0 != 0
     }
 
-    /// Whether this is a reply with an error.
     pub fn is_error(self) -> bool {
         self.0 & Self::ERROR.0 == Self::ERROR.0
     }
 
-    /// Whether this is a chunk of a larger frame.
     pub fn is_chunk(self) -> bool {
         self.0 & Self::CHUNK.0 != 0
     }
 
-    /// Whether this is the last chunk of a larger frame.
     pub fn is_last_chunk(self) -> bool {
         self.0 & Self::LAST_CHUNK.0 == Self::LAST_CHUNK.0
     }
@@ -103,7 +99,7 @@ pub struct Begun {
 }
 
 impl Frame {
-    /// Writes the epoch of the node's layout into this reply. An epoch too large for the field is capped.
+    /// Writes the node's layout epoch into this reply, in the field `remaining_ms`. A larger epoch than fits is capped.
     #[must_use]
     pub fn in_epoch(self, epoch: u64) -> Self {
         let remaining_ms = u32::try_from(epoch).unwrap_or(u32::MAX);
@@ -181,7 +177,6 @@ impl Frame {
         }
     }
 
-    /// Appends the frame to a buffer.
     pub fn encode(&self, buffer: &mut BytesMut) {
         let length = HEADER_LEN - LENGTH_LEN + self.body.len();
         buffer.reserve(LENGTH_LEN + length);

@@ -121,7 +121,7 @@ impl RequestId {
 }
 
 impl RequestId {
-    /// The id that stands for a unique text, such as the number of an order: its xxh3 hash of 128 bits.
+    /// The id that stands for a unique text, such as the number of an order: its FNV-1a hash of 128 bits.
     pub fn of_text(text: &str) -> Self {
         // FNV-1a (Fowler, Noll and Vo), which a client in any language computes alike without a library.
         let mut hash: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;

@@ -51,7 +51,7 @@ pub fn of_element(add: RequestId, element: &[u8]) -> RequestId {
     hashed(add, &[element])
 }
 
-/// A version or a value takes the place of a context.
+/// Hashes a version or value condition into the id, since such a condition takes the place of a context.
 fn with_condition(given: RequestId, condition: Option<&Condition>) -> RequestId {
     match condition {
         Some(Condition::Version(version)) => hashed(given, &[b"version", &version.to_be_bytes()]),

@@ -49,9 +49,8 @@ pub struct Authenticator {
     entropy: Arc<dyn EntropySource>,
     throttle: Throttle,
     failed: FailedLogins,
-    /// The keyed digests of each user's verified passwords and hashes, by the `since` of their logins.
-    /// HTTP clients log in with every request,
-    /// and argon2 takes tens of milliseconds.
+    /// The keyed digests of each user's verified passwords and hashes, by the `since` of their logins. HTTP clients log
+    /// in with every request, and argon2 takes tens of milliseconds.
     verified: Locked<BTreeMap<String, BTreeMap<u32, u128>>>,
     digest_key: OnceLock<SipHasher>,
 }
@@ -219,7 +218,8 @@ impl Authenticator {
     }
 
     async fn by_password(self: &Arc<Self>, address: IpAddr, login: Login) -> Result<Principal, RequestError> {
-        // Remembered passwords wait for their turn too, or a quick reply would tell them from queued guesses.
+        // Cached passwords wait for their turn too, or a quick reply would distinguish a correct guess from queued
+        // ones.
         let turn = self.throttle.turn(address.into(), self.digest(&login.user)).await.ok_or_else(overloaded)?;
         let attempt = self.attempt(address, &login);
         if let Some(since) = self.remembered(&attempt) {
@@ -340,7 +340,8 @@ impl UserSource {
         self.has_asked.load(Ordering::Relaxed) || self.has_saved_users()
     }
 
-    /// The store of a node without slices is complete before the node has heard from any member.
+    /// Whether the stored users are those of the cluster. A complete store alone does not prove this: a node without
+    /// slices has a complete store before it has heard from any member.
     fn has_saved_users(&self) -> bool {
         let ring = self.ring().read();
         let has_heard = ring.is_in_epoch(self.node) || ring.layout().state().epoch.metadata.revision > 0;

@@ -107,7 +107,7 @@ impl FailedLogins {
         failed.push_front((digest, Instant::now()));
     }
 
-    /// `None` if the login is a new guess.
+    /// Looks up an earlier failure of this login, and whether to log the repeat; `None` if the login is a new guess.
     pub(super) fn repeat(&self, digest: u128) -> Option<Repeat> {
         let mut failed = self.0.lock();
         let (_, logged) = failed.iter_mut().find(|(own, _)| *own == digest)?;

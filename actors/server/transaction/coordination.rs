@@ -159,7 +159,7 @@ impl Transactions {
     ) -> Result<GotSnapshot, RequestError> {
         let admitted = self.admit(Plan::items_of(keys), envelope).await?;
         let plan = admitted.plan.clone();
-        // A reader must not hold up writers.
+        // A client that may not write gets no key locks, which would hold up writers.
         if update.is_some() && !self.may_write(&admitted) {
             update = None;
         }
@@ -200,8 +200,8 @@ impl Transactions {
         buckets.all(|bucket| self.auth.authorize_principal(principal, Put::KIND, Some(bucket)).is_ok())
     }
 
-    /// Locks the keys for a planned transaction, in a task that also releases them. The client's time begins when
-    /// the result is sent on; dropping it releases the keys at once.
+    /// Locks the keys for a planned transaction, in a task that also releases them. A send on the returned channel
+    /// starts the client's time to commit; dropping the channel releases the keys at once.
     async fn lock_keys(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
         let owner = self.new_owner(admitted, update.request)?;
         let time = transaction::KeyLocks::time(update.last_try_ms);

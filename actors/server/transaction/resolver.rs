@@ -75,7 +75,7 @@ async fn resolve(steps: Arc<Steps>, peers: Peers, unresolved: UnresolvedTransact
     Ok(())
 }
 
-/// A wrong answer costs only time: the transaction record decides.
+/// Asks an attempt's coordinator for progress. A wrong answer costs only time: the transaction record decides.
 async fn is_making_progress(steps: &Steps, peers: &Peers, AttemptId { coordinator, number }: AttemptId) -> bool {
     let wait = PROBE_TIMEOUT + 4 * steps.shards.monitor.ranking.read().round_trip(coordinator);
     match peers.call_within(coordinator, AttemptProbe { number }, wait).await {

@@ -19,7 +19,7 @@ use crate::shard::ShardDispatcher;
 
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// The `Finish` steps of this long are sent together, so that they share one sync, and delay few steps of other clients.
+/// The `Finish` steps of one interval are sent together, so that they share a sync and delay few other steps.
 const FINISH_INTERVAL_US: u64 = 50_000;
 
 pub struct Steps {

@@ -182,6 +182,7 @@ pub(super) fn port_of(address: &str) -> u32 {
     address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
 
+/// The member with this id and client address. Its bridge is on the next port.
 pub(super) fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     let (host, _) = client.as_str().rsplit_once(':').unwrap_or_default();
     // Validation refuses a port over 65535.
@@ -189,7 +190,8 @@ pub(super) fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     MemberDescription { node: NodeId(id), client: client.to_string(), bridge, zone: String::new() }
 }
 
-/// With TLS a node listens on all interfaces: its own name may resolve to loopback, or to a NAT's address.
+/// The `[listen]` section. With TLS a node listens on all interfaces, unless its host is local: its own name may
+/// resolve to loopback, or to a NAT's address.
 pub(super) fn listen_section(member: &MemberDescription, is_secure: bool, insecure: bool) -> String {
     let (host, port) = (host_of(&member.client), port_of(&member.client));
     let all = match host.parse::<std::net::IpAddr>() {

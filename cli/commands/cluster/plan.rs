@@ -90,7 +90,7 @@ pub async fn show_plan(client: &Client, plan: &PlannedLayout, format: Option<For
     Ok(())
 }
 
-/// The requests of one node within `LOAD_WINDOW`.
+/// Samples one node's request counts over `LOAD_WINDOW`; `None` if no two samples come from the same node.
 async fn client_load(client: &Client) -> Option<ClientLoad> {
     let sample = async || {
         let counters = client.counters().await.ok()?;

@@ -12,7 +12,6 @@ use crate::connection::{Target, patiently};
 use crate::error::failure::{Failure, FailureKind};
 use crate::{members, output};
 
-/// Interval between polls of the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Interval at which unchanged progress is printed again.
@@ -74,6 +73,7 @@ pub fn progress(cluster: &ClusterDescription) -> String {
     format!("layout change to epoch {epoch}: {phase}, {moving} partition replicas move{waits}{advice}")
 }
 
+/// The note on a node that is still draining its data.
 fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
     let mut members = cluster.members.iter();
     if members.any(|member| member.node == node && member.is_up) {
@@ -85,7 +85,7 @@ fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
 
 const POLL: Duration = Duration::from_millis(500);
 
-/// Without a terminal, the progress is printed as a line once in so many polls.
+/// Without a terminal, the number of polls between two printed lines of progress.
 const POLLS_PER_LINE: u64 = 20;
 
 pub struct TransferBar(ProgressBar);

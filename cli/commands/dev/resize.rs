@@ -68,7 +68,6 @@ impl Resize {
     }
 }
 
-/// A cluster that `cartwheel dev` runs.
 struct RunningCluster {
     plan: Plan,
 }

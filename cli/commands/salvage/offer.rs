@@ -11,7 +11,6 @@ use serde::Serialize;
 
 use crate::import_export::{ItemValue, now_ms};
 
-/// Why a record was not salvaged.
 #[derive(Debug, thiserror::Error)]
 pub enum OfferError {
     #[error("its record is corrupt: {0}")]
@@ -93,7 +92,7 @@ impl Offers {
             offered.missing += 1;
             offered.older += usize::from(is_older);
             found.extend((policy.value_type == ValueType::Set).then(|| value.clone()));
-            // No client writes the tags of a table there. The operator reads the line, and tags the table again.
+            // Clients can't write the nodes' own buckets. A table's lost tags are only reported, to be set by hand.
             if self.writes && !is_of_nodes(&policy.name) && (self.writes_older || !is_older) {
                 // The put has no context: the lost value is concurrent with the cluster's current values.
                 let bucket = self.client.bucket(&policy.name);
@@ -131,9 +130,10 @@ fn unseen(record: &Record, read: &Context, policy: &Bucket, now: WallTime) -> Ve
         .collect()
 }
 
-/// Compares contents, not dots: a value that an earlier salvage has written has a different dot.
+/// Whether the cluster's value `own` makes `lost` redundant; a set element must also live at least as long. Compares
+/// contents, not dots: a value that an earlier salvage has written has a different dot.
 fn has(own: &ItemValue, lost: &ItemValue, value_type: ValueType) -> bool {
-    // Zero, which is never, sorts last.
+    // An expiry of zero (never) wraps to the greatest value.
     let end = |value: &ItemValue| value.expires_ms.unwrap_or(0).wrapping_sub(1);
     match value_type {
         ValueType::Bytes => own == lost,

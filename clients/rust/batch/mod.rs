@@ -31,7 +31,6 @@ const PART_LEN_MAX: usize = 1024 * 1024;
 /// Maximum number of a batch's parts in flight: enough that the nodes never wait for the next part.
 const PARTS_AT_ONCE: usize = 4;
 
-/// Item of a batch.
 pub(crate) trait Item: Clone + Send + Sync + 'static {
     /// The message with several items.
     type Batch: Message<Reply = Outcomes<Self::Done>> + Send + Sync;
@@ -39,10 +38,8 @@ pub(crate) trait Item: Clone + Send + Sync + 'static {
     type Done: Send;
     /// The successful outcome for the caller.
     type Output: Send;
-    /// Whether a lost reply leaves the outcome unknown.
     const EFFECT: Effect;
 
-    /// The message with these items.
     fn batch(items: Vec<Self>) -> Self::Batch;
 
     /// Converts an item's outcome for the caller. `in_doubt` means that an earlier attempt may have been applied too.
@@ -73,6 +70,7 @@ impl Exchange {
     }
 }
 
+/// Splits the items, in order, into parts within `BATCH_ITEMS_MAX` and `PART_LEN_MAX`.
 fn cut<I: Item>(items: Vec<I>) -> Vec<Vec<I>> {
     let mut parts: Vec<Vec<I>> = Vec::new();
     let mut len = 0;

@@ -31,7 +31,6 @@ struct Place<I: Item> {
 }
 
 enum State<Done> {
-    /// The item has yet to be sent.
     Waiting,
     /// A node refused the item, possibly temporarily.
     Refused(RequestError),
@@ -94,7 +93,7 @@ impl<I: Item> Part<I> {
         }
     }
 
-    /// The pause before the remaining items are retried; none if a retry is useless.
+    /// The pause before the refused items are retried, out of `asked` items sent; `None` if a retry is useless.
     fn pause(&mut self, asked: usize) -> Option<Duration> {
         let refusals: Vec<RequestError> = self.refusals().cloned().collect();
         let too_large = |refusal: &RequestError| matches!(refusal, RequestError::AnswerTooLarge { .. });
@@ -134,6 +133,7 @@ impl<I: Item> Place<I> {
         self.state = State::Waiting;
     }
 
+    /// Records a refusal as a failed attempt, and returns the item's next state.
     fn refuse(&mut self, refusal: RequestError, route: &Route, clock: &WriteClock) -> State<I::Done> {
         let in_doubt = I::EFFECT == Effect::Write && refusal.is_ambiguous();
         let cause = AttemptError::Refused(refusal.clone());

@@ -12,15 +12,11 @@ use tokio::time::Instant;
 
 use crate::connection_error::ConnectionError;
 
-/// Outcome of a call: the reply, or the reason why there is none.
 pub(super) type Outcome = Result<Frame, Lost>;
 
-/// Reason why a call gets no reply.
 #[derive(Debug)]
 pub(super) enum Lost {
-    /// The call's deadline passed.
     Expired,
-    /// The connection ended.
     Broken(Arc<ConnectionError>),
 }
 
@@ -86,6 +82,7 @@ impl Calls {
         Ok(Entered { call, answer, wake_writer, wake_timer: self.arm(deadline) })
     }
 
+    /// Sets the timer to `deadline` unless it fires by then already. Returns whether the timer has changed.
     fn arm(&mut self, deadline: Instant) -> bool {
         let late = self.armed.is_none_or(|armed| deadline < armed);
         if late {
@@ -163,7 +160,6 @@ impl Calls {
         }
     }
 
-    /// The reason why the connection has ended, if it has.
     pub(super) fn ended(&self) -> Option<&Arc<ConnectionError>> {
         self.ended.as_ref()
     }

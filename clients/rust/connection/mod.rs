@@ -81,9 +81,8 @@ impl Connection {
         has_backlog || self.calls().quiet_for(Instant::now()) < recent
     }
 
-    /// Checks a request against the node's maximum frame length.
     pub(crate) fn check_len(&self, body: &Bytes) -> Result<(), Error> {
-        // The limit excludes the length field.
+        // The limit excludes the four bytes of the length field.
         let len = (HEADER_LEN - 4 + body.len()) as u64;
         let limit = u64::from(self.frame_limit);
         if len > limit { Err(Error::RequestTooLong { len, limit }) } else { Ok(()) }
@@ -128,6 +127,7 @@ impl Connection {
     async fn wait(&self, entered: Entered) -> Result<Frame, Failure> {
         let mut entry = Entry { connection: self, call: Some(entered.call) };
         let outcome = entered.answer.await;
+        // The call has ended, so the guard has nothing to remove.
         entry.call = None;
         let cause = match outcome {
             Ok(Ok(frame)) => return Ok(frame),

@@ -58,7 +58,6 @@ pub(crate) struct Opened {
 }
 
 impl Handshake {
-    /// Connects and performs the handshake.
     pub(crate) async fn open(&self, connect: &dyn Connect, endpoint: &str) -> Result<Opened, ConnectionError> {
         let opened = timeout(self.patience, self.shake_hands(connect, endpoint)).await;
         let after = self.patience;
@@ -93,8 +92,8 @@ impl Handshake {
         Ok(Opened { connection: Connection::new(welcome), streams, rest })
     }
 
-    /// Keeps the cluster of the first `Welcome`, and refuses any other. A node can't do so in the first handshakes: they
-    /// run at the same time, and name no cluster.
+    /// Remembers the cluster of the first `Welcome`, and refuses any other. The nodes can't check this in the first
+    /// handshakes, which run concurrently and name no cluster.
     fn check_cluster(&self, welcome: &Welcome) -> Result<(), ConnectionError> {
         let Ok(bytes) = welcome.cluster.as_slice().try_into() else {
             return Err(BadAnswer::ClusterIdLength { len: welcome.cluster.len() }.into());

@@ -71,6 +71,7 @@ impl Connection {
     }
 }
 
+/// Passes on a reply to a call. Any other frame ends the connection, such as an error for the whole connection.
 fn check(frame: Frame) -> Result<Frame, ConnectionError> {
     let flags = frame.flags;
     if flags != Flags::REPLY && flags != Flags::ERROR {
@@ -126,7 +127,7 @@ impl Connection {
                 weight += outbox_weight(&frame.body) as usize;
             }
             stream.write_all(buffer).await?;
-            // TLS keeps the bytes that the socket does not take at once.
+            // Flush, since TLS buffers the bytes that the socket does not take at once.
             stream.flush().await?;
             buffer.clear();
             self.outbox_bytes.add_permits(weight);

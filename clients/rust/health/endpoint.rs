@@ -22,7 +22,6 @@ const JUDGE_EVERY: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(super) struct Endpoint {
     pub(super) state: PeerState,
-    /// The time of the last setback.
     set_back: Moment,
     /// The last backoff pause, without jitter.
     pause: Duration,
@@ -48,7 +47,7 @@ impl Endpoint {
         self.state = PeerState::Up;
     }
 
-    /// Whether a request or connection that began at `began` began after the endpoint's last setback.
+    /// Whether `began`, the start of a request or connection, is no earlier than the endpoint's last setback.
     pub(super) fn is_news(&self, began: Moment) -> bool {
         began >= self.set_back
     }
@@ -61,7 +60,7 @@ impl Endpoint {
         }
     }
 
-    /// Postpones the next probe if this request is a probe.
+    /// Records a request. If a probe was due, the request is that probe, and the next one waits for another pause.
     pub(super) fn take_try(&mut self, now: Moment) {
         if self.next_try <= now {
             self.next_try = now.after(self.pause);

@@ -42,7 +42,6 @@ pub(crate) enum Rank {
 }
 
 impl Health {
-    /// All endpoints start as up.
     pub(crate) fn new(endpoints: usize) -> Self {
         Self((0..endpoints).map(|_| Endpoint::default()).collect())
     }
@@ -112,6 +111,7 @@ impl Health {
         self.0.iter_mut().for_each(|endpoint| endpoint.hurry(pause));
     }
 
+    /// Whether the endpoint's reads or writes are much slower than the median of the other endpoints.
     fn is_slower(&self, endpoint: usize, now: Moment) -> bool {
         let own = &self.0[endpoint];
         let was_slower = own.state == PeerState::Slow;

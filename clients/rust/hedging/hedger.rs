@@ -72,7 +72,7 @@ impl Hedger {
         avoided
     }
 
-    /// Records the outcome of an attempt.
+    /// Records the latency of a good reply. A refusal that another node might not give may trigger pings instead.
     pub(crate) fn replied(&self, link: &Link, class: Class, latency: Duration, reply: &Result<Frame, Failure>) {
         match reply.as_ref().map_err(|failure| &failure.cause) {
             Ok(_) => lock(&self.policy).replied(link.endpoint, class, latency),
@@ -132,6 +132,7 @@ impl Hedger {
         self.pool.endpoints.alternative(endpoint, preferred)
     }
 
+    /// Pings a suspect endpoint and, for comparison, the `witness`, if the policy allows pings now.
     fn suspect(&self, link: &Link, witness: &Link, class: Class, age: Duration) {
         let is_due = lock(&self.policy).take_pings(link.endpoint, class, age, self.pool.endpoints.now());
         if is_due {
@@ -146,13 +147,15 @@ impl Hedger {
         }
         self.settings.counters.pings.fetch_add(1, Ordering::Relaxed);
         let mut tasks = lock(&self.tasks);
+        // Reap the finished pings.
         while tasks.try_join_next().is_some() {}
         let (pool, policy) = (Arc::clone(&self.pool), Arc::clone(&self.policy));
         tasks.spawn_on(run_ping(link.clone(), pool, policy, self.settings.attempt_timeout), &self.runtime);
     }
 }
 
-/// A ping that times out also closes a silent connection, and so discards the unsent attempts that hedges have replaced.
+/// Sends a ping, and reports its silence and its verdict to the policy. A ping that times out also closes a silent
+/// connection, and so discards the unsent attempts that hedges have replaced.
 async fn run_ping(link: Link, pool: Arc<Pool>, policy: Arc<Mutex<Policy>>, patience: Duration) {
     let began = Instant::now();
     let body = encode_as(Ping::KIND, &Ping {});

@@ -44,7 +44,6 @@ pub(crate) enum Class {
     Bulk,
 }
 
-/// The outcome of a ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Well,
@@ -102,7 +101,7 @@ impl Policy {
         (0..self.endpoints.len()).filter(|endpoint| self.is_avoided(*endpoint)).collect()
     }
 
-    /// Records a good reply.
+    /// Earns a token for a good reply, and records its latency unless the endpoint is avoided.
     pub(super) fn replied(&mut self, endpoint: usize, class: Class, latency: Duration) {
         self.tokens = TOKENS_MAX.min(self.tokens + 1);
         if !self.is_avoided(endpoint) {
@@ -153,6 +152,7 @@ impl Policy {
         class == Class::Get && self.is_late(class, age) && self.spend(PRICE, RESERVE_AFTER_GUESS)
     }
 
+    /// Takes `price` tokens if at least `reserve` tokens remain afterwards. Returns whether it did.
     fn spend(&mut self, price: u32, reserve: u32) -> bool {
         let is_affordable = self.tokens >= price + reserve;
         if is_affordable {
@@ -183,6 +183,7 @@ impl Policy {
 
     pub(super) fn end_ping(&mut self, endpoint: usize, verdict: Verdict, round_trip: Duration, now: Moment) {
         let own = &mut self.endpoints[endpoint];
+        // `check_silence` has already begun a hold-down, which a late pong does not end.
         if std::mem::take(&mut own.ping) == PingState::Overdue {
             return;
         }
@@ -197,8 +198,8 @@ impl Policy {
         }
     }
 
-    /// Silence is relative to another endpoint's pong and to the usual latency, so that no endpoint is silent when the
-    /// whole cluster is overloaded, or the client itself.
+    /// After a pong, sets the deadline of the other pings in flight. It grows with this pong's `round_trip` and with
+    /// the usual latency, so that no endpoint counts as silent when the whole cluster or the client is overloaded.
     fn expect_pongs(&mut self, round_trip: Duration, now: Moment) {
         let p95 = |class: Class| self.latencies[class as usize].p95;
         let usual = p95(Class::Get).or(p95(Class::Write)).unwrap_or_default();

@@ -56,7 +56,7 @@ pub(crate) fn is_idempotent(operation: &Operation) -> bool {
     }
 }
 
-/// Whether a failed hedge has neither written nor decided anything, so that the first attempt is the latest again.
+/// Whether a failed hedge has neither written nor decided anything, so that the first attempt's outcome counts.
 pub(crate) fn has_had_no_effect(hedge: &Failure) -> bool {
     match &hedge.cause {
         AttemptError::Refused(RequestError::RetryTooLate | RequestError::IncrementInDoubt) => true,

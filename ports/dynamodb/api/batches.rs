@@ -17,7 +17,7 @@ use crate::table_names::{self, without_arn};
 
 const MAX_GETS: usize = 100;
 const MAX_WRITES: usize = 25;
-/// Of the JSON of the items.
+/// The limit on the JSON of the items in one reply.
 const MAX_REPLY_BYTES: usize = 16_000_000;
 const DUPLICATES: &str = "Provided list of item keys contains duplicates";
 
@@ -35,7 +35,7 @@ pub fn has_duplicates<'a>(keys: impl Iterator<Item = (&'a Table, &'a Item)>) -> 
     false
 }
 
-/// `None` stands for an item that has failed. An error of the batch says that no item has succeeded.
+/// Maps each failed item to `None`. If all items have failed, returns the most severe of their errors instead.
 fn processed<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Option<T>>, Error> {
     if results.iter().all(Result::is_err) {
         // Only `InternalServerError` admits that a write may have been applied, and no retry cures a lasting error.
@@ -154,11 +154,12 @@ struct Answer<'a> {
     responses: Object,
     unprocessed: Object,
     consumed: Consumed<'a>,
-    /// Of the items so far, with the first one that had no room.
+    /// The JSON bytes of the items so far, including the first item that had no room.
     bytes: usize,
 }
 
 impl<'a> Answer<'a> {
+    /// Takes one result for each key of `gets`. A key that has failed or has no room goes into `UnprocessedKeys`.
     fn add(
         &mut self,
         table: &'a Table,
@@ -196,7 +197,7 @@ impl<'a> Answer<'a> {
         Ok(())
     }
 
-    /// Whether the item had room, which the first one always has.
+    /// Appends the item if the reply has room for it, and returns whether it had. The first item always fits.
     fn push(&mut self, item: &Item, items: &mut Array) -> bool {
         let is_first = self.bytes == 0;
         let before = items.bytes();

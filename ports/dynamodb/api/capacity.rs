@@ -86,7 +86,7 @@ impl<'a> Consumed<'a> {
                 self.add(table, Some(index), rate, f64::from(*units));
             }
         } else {
-            // The outcome of a retry may have lost its figures.
+            // The outcome of a retry may lack the units, so charge the minimum.
             self.add(table, None, rate, rate.factor());
         }
     }
@@ -131,7 +131,7 @@ impl Usage<'_> {
     }
 }
 
-/// Only a table with a local index has item collections.
+/// The partition key of the written item. `None` for a check, and without a local index, which collections need.
 pub fn collection_key(table: &Table, write: &ItemWrite) -> Option<Item> {
     if write.is_check() || table.schema.indexes.iter().all(|index| index.is_global) {
         return None;

@@ -19,12 +19,12 @@ pub fn is_valid_name(name: &str) -> bool {
     (3..=255).contains(&name.len()) && fits_name_pattern(name)
 }
 
-/// Words a message as the only violation.
+/// The error for a request with exactly one violation.
 pub fn violation(message: impl Display) -> Error {
     Error::invalid(format!("1 validation error detected: {message}"))
 }
 
-/// What a value must do to get into a range, if it is outside.
+/// The text of the rule that `value` breaks, to follow "Member must"; `None` if it is in the range.
 pub fn outside<T: Display + PartialOrd>(quantity: &str, value: T, range: RangeInclusive<T>) -> Option<String> {
     if value < *range.start() {
         Some(format!("have {quantity} greater than or equal to {}", range.start()))
@@ -69,7 +69,7 @@ impl<'a> Member<'_, 'a> {
         Member { json: self.json.get(name), place: Place::Named(self, name) }
     }
 
-    /// Of an array of objects.
+    /// The elements of an array, numbered from 1. Fails unless each is an object or null.
     pub fn elements(&self) -> Result<impl Iterator<Item = Member<'_, 'a>>, Error> {
         for element in self.json.elements()? {
             element.entry()?;
@@ -77,7 +77,6 @@ impl<'a> Member<'_, 'a> {
         Ok(self.json.elements()?.zip(1..).map(|(json, number)| Member { json, place: Place::Numbered(self, number) }))
     }
 
-    /// Of a map.
     pub fn entries(&self) -> Result<impl Iterator<Item = Member<'_, 'a>>, Error> {
         Ok(self.json.members()?.map(|(key, json)| Member { json, place: Place::Keyed(self, key) }))
     }
@@ -93,7 +92,7 @@ impl<'a> Member<'_, 'a> {
     }
 }
 
-/// A check passes a missing member, and fails at once only for JSON of the wrong type.
+/// Collects violations. Only `require` refuses a missing member, and only JSON of the wrong type fails at once.
 #[derive(Default)]
 pub struct Violations(Vec<String>);
 
@@ -111,7 +110,7 @@ impl Violations {
         }
     }
 
-    /// In the words of the newer validator, which doesn't repeat the value.
+    /// Adds the broken `rule`, if any, in the words of DynamoDB's newer validator, which doesn't repeat the value.
     pub fn must_at(&mut self, path: &str, rule: Option<String>) {
         if let Some(rule) = rule {
             self.add(format_args!("Value at '{path}' failed to satisfy constraint: Member must {rule}"));
@@ -197,7 +196,7 @@ impl Violations {
         }
     }
 
-    /// Fails with the first violation, and doesn't count it.
+    /// Fails with the first violation, without the prefix "1 validation error detected".
     pub fn check_first(&self) -> Result<(), Error> {
         match self.0.first() {
             Some(first) => Err(Error::invalid(first)),

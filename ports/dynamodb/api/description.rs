@@ -55,7 +55,7 @@ fn describe_key(key: &KeySchema) -> Value {
     roles.map(|(attribute, role)| json!({"AttributeName": attribute.name, "KeyType": role})).collect()
 }
 
-/// Indexes are not measured.
+/// An index's item count and size are not measured, and always reported as 0.
 fn describe_index(index: &Index, table_arn: &str, settings: &Settings) -> Value {
     let projection = match &index.projection {
         IndexProjection::All => json!({"ProjectionType": "ALL"}),
@@ -84,6 +84,7 @@ fn add_throughput(description: &mut Value, throughput: Throughput) {
     description["ProvisionedThroughput"] = json!({"NumberOfDecreasesToday": 0});
     description["WarmThroughput"] = json!({"Status": "ACTIVE"});
     let default_warm = if throughput.is_provisioned() { throughput.units } else { DEFAULT_WARM };
+    // Side 0 is reads, and side 1 is writes.
     for side in [0, 1] {
         description["ProvisionedThroughput"][PROVISIONED[side]] = json!(throughput.units[side]);
         description["WarmThroughput"][WARM[side]] = json!(throughput.warm[side].max(default_warm[side]));

@@ -102,7 +102,6 @@ impl Error {
         Self::invalid(format!("{member} is not supported: Cartwheel has no {feature}"))
     }
 
-    /// Of HTTP.
     pub fn status(&self) -> u16 {
         match self.name {
             ErrorName::RequestEntityTooLarge => 413,

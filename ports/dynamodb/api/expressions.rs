@@ -10,8 +10,8 @@ const MAX_PLACEHOLDERS: usize = MAX_EXPRESSION_BYTES;
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
 
-/// Checks that the two styles are not mixed, and reads the placeholders.
-/// Of a value with a fault in `named`, the message names the placeholder: each operation has its habit.
+/// Reads the placeholders. Fails if the request has both `legacy` members and `expressions` members.
+/// `named` lists the faults whose message names the placeholder; in DynamoDB, they differ by operation.
 pub fn scope<'a>(
     request: Json<'a>,
     legacy: &[&str],
@@ -74,7 +74,7 @@ fn naming(placeholder: &str, invalid: Invalid, named: &[Fault]) -> Invalid {
     Invalid::new(message).because(invalid.fault)
 }
 
-/// The older validator tells the size of an expression that is too long.
+/// Parses a condition. With the older wording, the error for an overlong expression includes its size.
 pub fn condition<'a>(
     member: &str,
     text: &'a str,

@@ -126,7 +126,7 @@ impl<'a> IndexDefinition<'a> {
         })
     }
 
-    /// The store gives the index its number.
+    /// Validates the definition against the table's key. The index has number 0 until the store assigns one.
     pub fn resolve(&self, attributes: &[KeyAttribute], table: &KeySchema) -> Result<Index, Error> {
         let is_global = self.kind == IndexKind::Global;
         if is_global && matches!(self.key.0.as_slice(), [(_, "HASH"), (_, "HASH")] | [_, _, _, ..]) {

@@ -15,7 +15,7 @@ use crate::reply::{Array, Object};
 use crate::store::{Access, Range, Read, Store, Table, Wants};
 use crate::table_names;
 
-/// Of the items before the filter. The item that reaches it is the last of its page.
+/// The limit on a page's items before the filter. The item that reaches the limit is the last of its page.
 pub const MAX_PAGE_BYTES: usize = 1 << 20;
 /// The bytes that the filter may look at before a page ends early.
 const MAX_PAGE_WORK: usize = 64 << 20;
@@ -74,11 +74,11 @@ struct Page {
     items: Array,
     count: usize,
     scanned: usize,
-    /// Of the items as the index projects them.
+    /// The size of the items as the index projects them.
     entry_bytes: usize,
-    /// Of the items as the filter sees them.
+    /// The size of the items as the filter sees them.
     bytes: usize,
-    /// Of the items that a local index has fetched, each rounded up to whole read units.
+    /// The size of the items that a local index has fetched, each rounded up to whole read units.
     fetched_bytes: usize,
     work: usize,
     last_key: Option<Item>,
@@ -214,6 +214,7 @@ impl<'a> Source<'a> {
         Ok(reply.finish())
     }
 
+    /// Counts an item, and adds it to the page if it passes the filter. Sets `last_key` once the page is full.
     fn take(&self, mut item: Item, page: &mut Page) -> Result<(), Invalid> {
         let request = self.request;
         if !self.fetches {

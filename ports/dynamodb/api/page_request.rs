@@ -48,7 +48,7 @@ impl Kind {
     fn scope(self, request: Json<'_>) -> Result<Scope<'_>, Invalid> {
         const EXPRESSIONS: [&str; 3] = ["ProjectionExpression", "FilterExpression", "KeyConditionExpression"];
         let legacy = ["AttributesToGet", self.legacy_filter(), "ConditionalOperator", "KeyConditions"];
-        // `KeyConditions` may stand beside the other two expressions, which are older than its successor.
+        // `is_excluded`: `KeyConditions` counts as a legacy member. Alone, it may accompany a filter or a projection.
         let is_excluded = request.has("KeyConditionExpression") || legacy[..3].iter().any(|member| request.has(member));
         let (legacy, members) = match self {
             Self::Query if is_excluded => (&legacy[..], &EXPRESSIONS[..]),

@@ -20,7 +20,6 @@ fn closed(mut bytes: Vec<u8>, brackets: &[u8; 2]) -> Vec<u8> {
     bytes
 }
 
-/// A reply with a single member.
 pub fn reply_with(name: &str, value: &impl Serialize) -> Vec<u8> {
     let mut reply = Object::default();
     reply.put(name, value);
@@ -75,7 +74,7 @@ impl Array {
         self.0.len()
     }
 
-    /// Goes back to an earlier value of `bytes`.
+    /// Drops the elements that were pushed since `bytes()` returned this length.
     pub fn truncate(&mut self, bytes: usize) {
         self.0.truncate(bytes);
     }

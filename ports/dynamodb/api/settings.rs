@@ -101,7 +101,7 @@ impl Throughput {
         self.max.iter().position(|max| *max != 0).map(|side| ON_DEMAND[side])
     }
 
-    /// Takes the figures that `change` has set.
+    /// Copies the figures that `change` has set: 0 keeps the old figure, and -1 clears it.
     pub fn merge(&mut self, change: Self) {
         let own = self.units.iter_mut().chain(&mut self.max).chain(&mut self.warm);
         for (own, new) in own.zip([change.units, change.max, change.warm].into_iter().flatten()) {
@@ -139,7 +139,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// These promise an effect, so they can't just be reported.
+/// Refuses the features that Cartwheel lacks. Clients rely on their effect, so they can't just be stored and reported.
 fn refuse_unsupported(request: Json) -> Result<(), Error> {
     if request.get("StreamSpecification").object()?.get("StreamEnabled").flag()? == Some(true) {
         return Err(Error::unsupported("StreamSpecification", "DynamoDB Streams"));

@@ -70,7 +70,7 @@ pub async fn write(store: &impl Store, verb: Verb, request: Json<'_>) -> Result<
     Ok(reply.finish())
 }
 
-/// Fails unless the write is done.
+/// The `ReturnValues` of a successful write, or the API error of a failed one.
 pub fn attributes_of(outcome: WriteOutcome) -> Result<Option<Item>, Error> {
     match outcome {
         WriteOutcome::Done { attributes, .. } => Ok(attributes),
@@ -91,10 +91,10 @@ fn as_violation(invalid: Invalid) -> Error {
     }
 }
 
-/// Also tells whether item collection metrics are wanted.
+/// Reads what the write is to return, and whether item collection metrics are wanted.
 fn read_returns(verb: Verb, root: Member, mut violations: Violations) -> Result<(Returns, bool), Error> {
     if verb == Verb::Update {
-        // It stops at the first mistake, and words two of them differently.
+        // DynamoDB's `UpdateItem` stops at the first mistake, and reports the last two without a count of errors.
         violations.check()?;
         return_values(root, &mut violations)?;
         violations.wants_metrics(root)?;

@@ -60,7 +60,6 @@ pub enum Range<'a> {
     Scan { segment: u32, segments: u32 },
 }
 
-/// Whether a read goes on after an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wants {
     More,

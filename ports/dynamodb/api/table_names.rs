@@ -10,7 +10,7 @@ pub fn arn(store: &impl Store, table: &Table) -> String {
     format!("arn:aws:dynamodb:{}:000000000000:table/{}", store.region(), table.name)
 }
 
-/// Takes any partition, region and account.
+/// The table name in an ARN, whatever its AWS partition, region and account.
 pub fn name_in_arn(arn: &str) -> Option<&str> {
     let mut parts = arn.strip_prefix("arn:")?.splitn(5, ':');
     let service = parts.nth(1)?;
@@ -68,13 +68,13 @@ pub fn of_table(request: Json<'_>) -> Result<&str, Error> {
     Ok(name)
 }
 
-/// For an operation on items, whose error doesn't name the table.
+/// Looks up the table of an operation on items. Unlike that of `find`, the error doesn't name the table.
 pub async fn open(store: &impl Store, name: &str, access: Access) -> Result<Table, Error> {
     let table = store.table(name, access).await?;
     table.ok_or_else(|| Error::new(ErrorName::ResourceNotFound, "Requested resource not found"))
 }
 
-/// For an operation on a table itself.
+/// Looks up the table of an operation on the table itself.
 pub async fn find(store: &impl Store, name: &str, access: Access) -> Result<Table, Error> {
     let message = || format!("Requested resource not found: Table: {name} not found");
     store.table(name, access).await?.ok_or_else(|| Error::new(ErrorName::ResourceNotFound, message()))

@@ -28,7 +28,7 @@ pub async fn delete(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Er
         return reply_to_retry();
     }
     let found = table_names::find(store, name, Access::Admin).await;
-    // The lookup may have brought the news of that attempt.
+    // The lookup may have fetched newer metadata, which shows that attempt's deletion.
     if store.has_changed_a_table() {
         return reply_to_retry();
     }

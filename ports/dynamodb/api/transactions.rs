@@ -72,7 +72,7 @@ fn write_failure(outcomes: &[WriteOutcome]) -> Error {
     cancellation(outcomes)
 }
 
-/// The outcomes of the parts, if one fails its check.
+/// One outcome for each check if any check has failed; `None` if all have passed.
 fn failures(checks: impl Iterator<Item = Result<(), Invalid>>) -> Option<Vec<WriteOutcome>> {
     let outcomes: Vec<_> =
         checks.map(|check| check.map_or_else(WriteOutcome::Invalid, |()| WriteOutcome::done())).collect();

@@ -34,10 +34,9 @@ use visit::{IndexerProgress, visit};
 const VISITS_AT_ONCE: usize = 4;
 const REQUESTS_MAX: usize = 1024;
 
-/// The time between two looks at the schedule.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The time between two looks at which members are fit.
+/// How often the node recomputes which tables it indexes.
 const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The lag from which `health` names a table, and the most tables that it names for one node.
@@ -137,6 +136,7 @@ fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
     tables
 }
 
+/// Writes the index lag and the lagging tables into the node's statistics.
 fn publish(gateway: &Gateway, ring: &Ring, schedule: &Schedule, now: Moment) {
     let mut lagging = Vec::new();
     let mut index_lag_ms = 0;

@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use cartwheel::table::{TableSchema, revision_of_index};
 use cartwheel::table_buckets::TABLES_BUCKET;
 
-/// The table's id follows it.
+/// The key of a position is this prefix and the table's id.
 pub const KEY_PREFIX: &str = "cursor/";
 
 /// Whether this key holds an indexer's progress, and so nothing that a client has written.
@@ -33,7 +33,7 @@ impl Position {
         [&self.revision.to_be_bytes(), &self.cursor[..]].concat().into()
     }
 
-    /// Whether an indexer with this schema can go on from here. The last indexer may have had an older or a newer one.
+    /// Whether an indexer with `schema` can resume here. The position may stem from an older or a newer schema.
     pub fn serves(&self, schema: &TableSchema) -> bool {
         if schema.ttl.as_ref().is_some_and(|ttl| ttl.is_backfilling) {
             return self.revision == schema.revision;

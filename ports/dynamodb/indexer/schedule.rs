@@ -19,7 +19,6 @@ const SWEEP_SHARE: Duration = Duration::from_secs(1);
 /// The time before a table's next sweep begins, which is longer than the writers of entries take.
 const SWEEP_REST: Duration = Duration::from_secs(10);
 
-/// What one visit has found.
 #[derive(Clone, Copy, Debug)]
 pub struct Visited {
     pub is_caught_up: bool,
@@ -75,7 +74,7 @@ impl Schedule {
         }
     }
 
-    /// The table that has been due for longest, and whether its visit sweeps a page of entries.
+    /// Marks the most overdue table as being visited. Returns it, and whether the visit is to sweep a page of entries.
     pub fn begin(&mut self, now: Moment) -> Option<(BucketId, bool)> {
         let due = self.0.iter_mut().filter(|(_, followed)| followed.visiting.is_none() && followed.visit_at <= now);
         let (table, followed) = due.min_by_key(|(_, followed)| followed.visit_at)?;
@@ -84,6 +83,7 @@ impl Schedule {
         Some((*table, followed.sweeps > 0 && followed.sweep_at <= now))
     }
 
+    /// Records the outcome of a visit, and schedules the table's next visit and next sweep.
     pub fn end(&mut self, table: BucketId, outcome: Result<Visited, RequestError>, now: Moment) {
         let idle_pause = INTERVAL.max(IDLE_SHARE * self.0.len() as u32);
         let sweep_pause = SWEEP_SHARE * self.0.values().filter(|followed| followed.sweeps > 0).count() as u32;

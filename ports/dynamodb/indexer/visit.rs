@@ -93,6 +93,7 @@ pub async fn visit(
 }
 
 impl Visit<'_> {
+    /// Indexes the next page of the change feed, ends the backfills once caught up, and stores the position when due.
     async fn follow(&mut self) -> Result<Visited, RequestError> {
         let mut position = self.position().await?;
         let watch =
@@ -149,7 +150,7 @@ impl Visit<'_> {
         }
     }
 
-    /// A cursor is stale after the feed's retention, so it expires then, also if its table is gone.
+    /// Stores the position in `@tables`. It expires after the feed's retention, when its cursor is stale anyway.
     async fn store(&mut self, position: &Position) -> Result<(), RequestError> {
         let retention_ms = self.bucket.feed_retention_ms;
         let put =
@@ -201,7 +202,7 @@ impl Visit<'_> {
         Ok(())
     }
 
-    /// Returns the table with its next schema, if a backfill has ended.
+    /// Commits a schema in which the finished backfills are over, and returns the new table; `None` if none has ended.
     async fn end_backfills(&self) -> Result<Option<Table>, RequestError> {
         let mut next = TableSchema::clone(&self.table.schema);
         for index in &mut next.indexes {
@@ -228,7 +229,7 @@ impl Visit<'_> {
         let entries = IndexEntries::new(&self.session, self.bucket, &self.table.schema);
         let scan = Scan { bucket: entries.bucket.clone(), cursor, limit: PAGE_KEYS, ..Scan::default() };
         let page = match self.session.scan(&scan).await {
-            // The bucket of the entries or the cluster secret is another one now.
+            // The bucket of the entries or the cluster secret has changed, so the sweep starts over.
             Err(RequestError::BadCursor(_)) => self.session.scan(&Scan { cursor: Bytes::new(), ..scan }).await?,
             page => page?,
         };

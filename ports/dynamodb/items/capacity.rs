@@ -49,6 +49,7 @@ impl WriteUnits {
     }
 }
 
+/// Nothing for an unchanged entry, the larger version for a change in place, and else a delete plus a put.
 fn index_units(old: Option<&Item>, new: Option<&Item>, index: &Index, schema: &TableSchema) -> u32 {
     let is_kept = |(name, _): &(&String, _)| is_projected(name, index, schema);
     let cost = |item: &Item| {

@@ -50,7 +50,7 @@ pub enum Step {
 pub struct Condition(pub(crate) Vec<Step>);
 
 impl Test {
-    /// In an expression.
+    /// The spelling in an expression.
     pub fn name(self) -> &'static str {
         match self {
             Self::Equal => "=",
@@ -80,7 +80,7 @@ impl Test {
         }
     }
 
-    /// For the tests of two operands.
+    /// Evaluates a test of two operands; false for any other test.
     pub fn relates(self, left: &Value, right: &Value) -> bool {
         match self {
             Self::Equal => left == right,
@@ -105,6 +105,7 @@ impl Test {
                 Self::LessOrEqual.relates(low, value) && Self::LessOrEqual.relates(value, high)
             }
             (_, [Some(left), Some(right)]) => self.relates(left, right),
+            // With a missing attribute, only `<>` holds.
             _ => self == Self::NotEqual,
         }
     }
@@ -128,7 +129,7 @@ impl Condition {
         paths
     }
 
-    /// Adds the bytes that it has looked at to `work`, and fails if they are over 16 MiB for this item.
+    /// Evaluates the condition, and adds the bytes that it examines to `work`. Fails beyond 16 MiB for this item.
     pub fn holds(&self, item: &Item, constants: &Constants, work: &mut usize) -> Result<bool, Invalid> {
         let limit = *work + MAX_WORK;
         let mut results = Vec::new();

@@ -53,6 +53,7 @@ fn negation(parser: &mut Parser, steps: &mut Vec<Step>) -> Parsed<()> {
     while parser.accept_operator("NOT") {
         negations += 1;
     }
+    // A group before a comparison, as in `(a) = b`, is an operand rather than a nested condition.
     if parser.peek() == "(" && infix(parser.after_group()).is_none() {
         parser.parenthesized(|parser| disjunction(parser, steps))?;
     } else {

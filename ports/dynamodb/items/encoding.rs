@@ -135,7 +135,7 @@ fn read_set<T: Ord>(
     }
     let mut shown: Vec<&str> = json.elements()?.take(100).flat_map(Json::text_or_empty).map(echo).collect();
     if wording == Wording::Current {
-        // That validator sorts as it reads, until it meets the duplicate.
+        // DynamoDB's current validator lists the members before the first duplicate in sorted order.
         let mut seen = BTreeSet::new();
         let distinct = shown.iter().take_while(|member| seen.insert(**member)).count();
         shown[..distinct].sort_by_cached_key(|member| read(member).ok());
@@ -158,7 +158,7 @@ fn duplicates(tag: &str, members: &[&str], wording: Wording) -> Invalid {
 #[derive(Clone, Copy)]
 enum Notation {
     Plain,
-    /// Else a number that counts as two bytes could take 132.
+    /// Uses exponents: without them, a number that counts as two bytes could take 132.
     Short,
 }
 
@@ -174,7 +174,6 @@ pub fn write_item(out: &mut Vec<u8>, item: &Item) {
     write_map(out, item, Notation::Plain);
 }
 
-/// Appends a JSON string.
 pub fn write_text(out: &mut Vec<u8>, text: &str) {
     // Without an early exit, this check is vectorised; serde_json looks at each byte by itself.
     if text.bytes().fold(false, |found, byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {

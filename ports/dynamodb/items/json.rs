@@ -78,6 +78,7 @@ impl<'a> Document<'a> {
         Ok(())
     }
 
+    /// Pushes a placeholder for an array or object, which `close` replaces. Returns the index of its first child.
     fn open<E: de::Error>(&mut self) -> Result<usize, E> {
         self.depth += 1;
         self.push(Node::Null)?;
@@ -206,7 +207,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Like `object`, for what an array or a map holds.
+    /// Like `object`, with DynamoDB's error message for an element of an array or a value of a map.
     pub fn entry(self) -> Result<Self, Invalid> {
         match self.node() {
             Node::Object(_) | Node::Null | Node::Array(_) => self.object(),
@@ -238,7 +239,6 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Null is the empty string.
     pub fn text_or_empty(self) -> Result<&'a str, Invalid> {
         Ok(self.text()?.unwrap_or_default())
     }
@@ -295,6 +295,7 @@ impl<'a> Json<'a> {
         }
     }
 
+    /// DynamoDB's error for a value that is not of the Java type `class`.
     fn is_no(self, class: &str) -> Invalid {
         let token = match self.node() {
             Node::Array(_) => {

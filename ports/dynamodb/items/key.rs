@@ -46,7 +46,7 @@ pub fn is_projected(name: &str, index: &Index, schema: &TableSchema) -> bool {
     }
 }
 
-/// Each attribute with the most bytes of its value.
+/// Each key attribute with the size limit of its value, in bytes.
 pub fn with_limits(key: &KeySchema) -> impl Iterator<Item = (&KeyAttribute, usize)> {
     key.attributes().zip([MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES])
 }
@@ -125,7 +125,7 @@ pub fn check_key(item: &Item, key: &KeySchema) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// An update may keep a value of the item `before` it that doesn't fit, since the index may be newer than the value.
+/// Checks the types and sizes of index keys. A value unchanged from `before` passes: it may be older than the index.
 pub fn check_index_keys(item: &Item, before: Option<&Item>, schema: &TableSchema) -> Result<(), Invalid> {
     let mut misfits = Vec::new();
     for index in &schema.indexes {

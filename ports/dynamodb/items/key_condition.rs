@@ -108,7 +108,7 @@ impl KeyConditions {
         Ok(Self(clauses))
     }
 
-    /// The partition key, and the condition on the sort key.
+    /// Checks the conditions against the key schema. Returns the partition key's value and the sort key's condition.
     pub fn bind(&self, key: &KeySchema, constants: &Constants) -> Result<(Value, Option<SortCondition>), Invalid> {
         let attributes = key.attributes().count();
         if self.0.len() > attributes {

@@ -110,7 +110,7 @@ impl Number {
         1 + usize::from(self.is_negative) + whole.div_ceil(2) + (self.digits() as usize - whole).div_ceil(2)
     }
 
-    /// At most 22 bytes, which order as the numbers do, and of which none is a prefix of another.
+    /// An order-preserving, prefix-free encoding of at most 22 bytes.
     pub fn key_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(22);
         bytes.push(self.sign_byte());

@@ -22,7 +22,7 @@ pub struct Parser<'s, 'a> {
     next: usize,
     depth: usize,
     operators: usize,
-    /// The first mistake of meaning, which is reported only if the syntax is right.
+    /// The first semantic error, which is reported only if the syntax is right.
     complaint: Option<String>,
 }
 
@@ -169,7 +169,7 @@ impl<'s, 'a> Parser<'s, 'a> {
         ));
     }
 
-    /// All recursion passes through here.
+    /// Parses `rule` in parentheses. All recursion passes through here, so this bounds its depth.
     pub fn parenthesized<T>(&mut self, rule: impl FnOnce(&mut Self) -> Parsed<T>) -> Parsed<T> {
         self.require("(")?;
         self.depth += 1;
@@ -191,7 +191,7 @@ impl<'s, 'a> Parser<'s, 'a> {
         Ok(list)
     }
 
-    /// The operands of the function that comes next.
+    /// Parses a function call with exactly `N` operands, and returns them.
     pub fn call<T, const N: usize>(&mut self, rule: impl Fn(&mut Self) -> Parsed<T>) -> Parsed<[T; N]> {
         let function = self.peek();
         self.accept_operator(function);

@@ -50,7 +50,6 @@ pub enum Slot<'a> {
 }
 
 impl Path {
-    /// The attribute of the item at which it begins.
     pub fn attribute<'a>(&self, constants: &'a Constants) -> &'a str {
         match self.0.first() {
             Some(Element::Name(name)) => constants.name(*name),
@@ -101,7 +100,7 @@ impl Path {
     }
 }
 
-/// The complaint about two paths of which one contains the other, or else two that take a value for a map and a list.
+/// The error message if one path contains another, or else if two paths use one value as both a map and a list.
 pub fn clash(paths: &[&Path], constants: &Constants) -> Option<String> {
     let complaint = |verb, one: &Path, two: &Path| {
         let both = format!("path one: {}, path two: {}", one.show(constants), two.show(constants));

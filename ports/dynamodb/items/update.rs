@@ -112,7 +112,7 @@ impl Update {
         Ok(())
     }
 
-    /// Every edit reads the old item, or the `key` if there is none.
+    /// Returns the updated item. All operands are read from `old`, or from `key` if there is no old item.
     pub(crate) fn apply(&self, old: Option<&Item>, key: &Item, constants: &Constants) -> Result<Item, Invalid> {
         let before = old.unwrap_or(key);
         let mut changes = self.changes(before, constants)?;
@@ -143,7 +143,7 @@ impl Update {
         if item_size(&item) > MAX_ITEM_BYTES { Err(too_large()) } else { Ok(item) }
     }
 
-    /// The new value of each path. All of them end up in the item, so their sum is held to its limit as they are made.
+    /// The new value of each path; `None` removes it. Fails as soon as the values together exceed the item size limit.
     fn changes(&self, item: &Item, constants: &Constants) -> Result<Vec<(&Path, Option<Value>)>, Invalid> {
         for (path, edit) in &self.edits {
             if let Edit::Add(value) | Edit::Delete(value) = edit
@@ -181,7 +181,7 @@ impl Update {
     }
 }
 
-/// Takes one pass over each list, and inner lists first, so that all indexes still mean what they meant.
+/// Removes list elements in one pass for each list, inner lists first, so that no removal shifts a pending index.
 fn remove_elements(item: &mut Item, mut removals: Vec<(&Path, usize)>, constants: &Constants) {
     fn parent(path: &Path) -> &[Element] {
         path.0.split_last().map_or(&[], |(_, parent)| parent)
@@ -233,7 +233,7 @@ impl<'a> Computed<'a> {
 }
 
 fn compute<'a>(terms: &[Term], item: &'a Item, constants: &'a Constants) -> Result<Computed<'a>, Invalid> {
-    // Errors are on the stack too: that of the operand which `if_not_exists` doesn't take is none.
+    // Errors go on the stack too, since `if_not_exists` discards the error of the operand that it doesn't use.
     let mut stack: Vec<Result<Computed, Invalid>> = Vec::new();
     for term in terms {
         let result = match term {
@@ -275,7 +275,7 @@ fn add(old: &Value, more: &Value) -> Result<Value, Invalid> {
     })
 }
 
-/// `None` if no member is left.
+/// The set `old` without the members of `gone`; `None` if no member is left.
 fn delete(old: &Value, gone: &Value) -> Option<Value> {
     fn difference<T: Clone + Ord>(old: &[T], gone: &[T]) -> Option<Vec<T>> {
         let set: Vec<T> = old.iter().filter(|member| gone.binary_search(member).is_err()).cloned().collect();

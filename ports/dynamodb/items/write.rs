@@ -60,7 +60,6 @@ pub enum Effect {
 }
 
 impl ItemWrite {
-    /// Has no condition, and returns nothing.
     pub fn new(action: Action, item: Item) -> Self {
         Self {
             action,
@@ -80,7 +79,6 @@ impl ItemWrite {
         self.action == Action::Check
     }
 
-    /// Whether it is a put without a condition.
     pub fn is_blind(&self) -> bool {
         self.action == Action::Put && self.condition.is_empty()
     }
@@ -114,8 +112,8 @@ impl ItemWrite {
         write.item.keys().all(|name| check_name(name).is_ok()).then_some(write)
     }
 
-    /// Whether no two names are equal, which would hide overlapping paths, and the paths are too few to spend much time on
-    /// comparing long names.
+    /// Whether the names are distinct, and short enough to compare cheaply in all paths. Duplicate names would hide
+    /// overlapping paths.
     fn has_cheap_names(&self) -> bool {
         let names = &self.constants.names;
         let longest = names.iter().map(String::len).max().unwrap_or(0);

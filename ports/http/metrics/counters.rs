@@ -13,7 +13,6 @@ pub struct Metric {
     pub name: &'static str,
     pub help: &'static str,
     pub kind: MetricType,
-    /// Extracts the samples of one node.
     pub samples: fn(&CountersDescription) -> Vec<Sample>,
 }
 
@@ -311,7 +310,7 @@ fn overloads(node: &CountersDescription) -> Vec<Sample> {
     classes.map(sample).to_vec()
 }
 
-/// A node with more peers has no samples of zero by owner, or a cluster would have as many series as its size squared.
+/// With more peers, owners without hints get no sample: otherwise the series would grow with the cluster size squared.
 const OWNERS_WITHOUT_HINTS_MAX: usize = 16;
 
 /// A sample for each owner with hints, and for each other peer of a node with few peers.

@@ -124,7 +124,6 @@ impl NodePage<'_> {
         self.add(name, help, MetricType::Counter, [(Vec::new(), value)]);
     }
 
-    /// Adds a gauge with one further label.
     pub fn gauges<L: ToString>(
         &mut self,
         name: &'static str,

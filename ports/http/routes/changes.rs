@@ -120,15 +120,15 @@ async fn poll(call: Call<'_>) -> Result<Response, Problem> {
     call.reply_with_values(StatusCode::OK, changes.values_len(), changes).await
 }
 
-/// The next batch is read only when the connection has taken the last one, so a slow reader holds one batch.
+/// Streams server-sent events. A batch is read only after the last one was taken, so a slow reader holds one batch.
 async fn events(call: Call<'_>) -> Result<Response, Problem> {
     let watch = watch_of(&call)?;
     let wait_ms = watch.wait_ms.max(100);
     let mut reader =
         EventReader { gateway: call.gateway.clone(), encoder: call.shared.encoder.clone(), caller: call.caller, watch };
-    // The first batch does not wait, and a lasting error is the status of the response.
+    // The first batch does not wait for events, so that a permanent error can become the status of the response.
     let first = match reader.next_message(0).await {
-        // After any other status, a browser would never connect again.
+        // A retryable error goes out with status 200: after any other status, a browser would never reconnect.
         Err(error) if error.is_retryable() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
         first => first?,
     };
@@ -167,7 +167,7 @@ impl EventReader {
             move || [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into();
         let account = self.caller.account();
         let message = self.encoder.run(account, values_len, encode).await?;
-        // The watch has had room for its batch, which counts until the client has read it.
+        // No check for room: the watch has passed one for this batch. The bytes count until the client has read them.
         Ok(account.hold(message.len()).attach_to(message))
     }
 }

@@ -67,7 +67,7 @@ impl<'a> ReadContext<'a> {
         digest(&self.stable)
     }
 
-    /// The entity tag without quotes. The expiry of one of several values changes their number, but no context.
+    /// The unquoted entity tag. It includes any number of values other than 1, since an expiry changes no context.
     pub fn tag(&self, values: usize) -> String {
         let tag = if self.stable.len() <= TAG_LEN_MAX { BASE64_STANDARD.encode(&self.stable) } else { self.digest() };
         if values == 1 { tag } else { format!("{tag}.{values}") }
@@ -78,7 +78,7 @@ impl<'a> ReadContext<'a> {
     }
 }
 
-/// The signature is left out: while the cluster changes its secret, nodes sign the same context differently.
+/// Hashes a context without its signature: while the cluster changes its secret, nodes sign one context differently.
 fn digest(context: &[u8]) -> String {
     format!("{DIGEST_MARK}{:032x}", xxh3_128(context.get(CONTEXT_LEN_MIN..).unwrap_or_default()))
 }

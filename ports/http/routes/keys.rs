@@ -81,7 +81,7 @@ async fn get(call: &Call<'_>, query: &KeyQuery, explain: bool) -> Result<(Got, b
     fetch(&mut key_call, context, query.element.clone().map(|element| Part::Elements(vec![element.into()]))).await
 }
 
-/// Sends a get. A record that is too large for one reply gives some of its siblings, and true.
+/// Sends a get. The flag is true if the record is too large for one reply, so that only some siblings are returned.
 pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part>) -> Result<(Got, bool), Problem> {
     match key_call.get(context, part).await {
         Ok(got) => Ok((got, false)),

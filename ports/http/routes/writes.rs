@@ -124,9 +124,9 @@ fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
     }
 }
 
-/// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client or the bucket may choose the
-/// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
-/// holds again after a delete.
+/// Requires `Cartwheel-Time` for a last-writer-wins write. A node can't tell how long a write was delayed in a proxy or
+/// a network partition, so only the client or the bucket may choose the time of arrival as the timestamp. `If-Match`
+/// fails after a later write, and needs no timestamp; `If-None-Match` needs one, since it holds again after a delete.
 fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<&Condition>) -> Result<(), Problem> {
     check_retry_time(call, bucket)?;
     let needs_time = bucket.conflict == ConflictRule::Lww && !bucket.stamp_on_arrival;
@@ -144,7 +144,8 @@ fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<&Condition>) -
     ))
 }
 
-/// A register tells by the timestamp of a retry whether it may have forgotten the first attempt.
+/// Requires a timestamp beside an `Idempotency-Key` in a linearizable bucket: a register tells by the timestamp of a
+/// retry whether it may have forgotten the first attempt.
 pub fn check_retry_time(call: &Call<'_>, bucket: &Bucket) -> Result<(), Problem> {
     let headers = &call.head.headers;
     if bucket.is_linearizable() && headers.contains_key(IDEMPOTENCY_KEY) && time_of(call)?.is_none() {
@@ -157,7 +158,7 @@ pub fn check_retry_time(call: &Call<'_>, bucket: &Bucket) -> Result<(), Problem>
     Ok(())
 }
 
-/// The problem of a write. Only the client may change a timestamp that it has given, so a plain retry is futile then.
+/// Maps a write's error to a problem. An outranked client timestamp is a conflict: a retry with it would lose again.
 pub fn problem(key_call: &KeyCall<'_>, error: KeyError) -> Problem {
     match (error, key_call.time) {
         (KeyError::Request(RequestError::Outranked { .. }), Some(_)) => Problem::new(
@@ -178,7 +179,6 @@ pub fn problem(key_call: &KeyCall<'_>, error: KeyError) -> Problem {
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 pub const IF_MATCH: &str = "if-match";
 
-/// Adds the conditions to the description of a put or a delete.
 pub fn described(route: Route) -> Route {
     let route = route
         .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since. Or `*`: replace the values that the key has, and fail if it has none.")
@@ -218,7 +218,7 @@ pub async fn condition_and_context(
                 if call.header(CONTEXT)?.is_some() { given } else { GivenContext::Whole(got.context) },
             )
         }
-        // The base64 of a context begins with a letter.
+        // A numeric tag is a version, since the base64 of a context begins with a letter.
         (Some(tag), None) => match original_tag(tag).and_then(|tag| tag.parse().ok()) {
             Some(version) => (Some(Condition::Version(version)), given),
             None => (Some(Condition::Unchanged), context_in(tag, &given)?),
@@ -258,6 +258,7 @@ fn context_in(tag: &str, header: &GivenContext) -> Result<GivenContext, Problem>
     }
 }
 
+/// A strict read of the head of the key, for its context and whether it has a value.
 async fn read(key_call: &mut KeyCall<'_>) -> Result<Got, RequestError> {
     let is_strict = std::mem::replace(&mut key_call.options.strict, true);
     let got = key_call.get(Bytes::new(), Some(Part::Head)).await;

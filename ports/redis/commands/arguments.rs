@@ -28,7 +28,7 @@ pub(crate) fn count_of(text: &[u8]) -> Result<usize, Failure> {
     count.ok_or_else(|| "ERR value is out of range, must be positive".into())
 }
 
-/// A number that can be negated.
+/// Parses any integer except `i64::MIN`, which can't be negated.
 pub(crate) fn signed_count(text: &[u8]) -> Result<i64, Failure> {
     let count = Some(integer(text)?).filter(|count| *count > i64::MIN);
     count.ok_or_else(|| format!("ERR value is out of range, value must between {} and {}", -i64::MAX, i64::MAX).into())

@@ -55,7 +55,7 @@ impl Batch {
         self.keys(watched) <= 1 && !self.shapes.iter().any(Shape::needs_transaction)
     }
 
-    /// Places one command, or those of an `EXEC`. `allows_batches` is the setting `redis.multi_key_writes`.
+    /// Decides how to run one command, or those of an `EXEC`. `allows_batches` is the setting `redis.multi_key_writes`.
     pub fn placement(&self, watched: Option<&Watched>, bucket: &Bucket, allows_batches: bool) -> Placement {
         if self.is_on_one_key(watched) {
             return Placement::ByKey;
@@ -74,7 +74,7 @@ impl Batch {
         self.without_transaction(watched, bucket, allows_batches, &cause)
     }
 
-    /// Places commands on several keys that can't run as a transaction, for this `cause`.
+    /// Decides whether commands that can't be a transaction, for this `cause`, run key by key or are refused.
     pub fn without_transaction(
         &self,
         watched: Option<&Watched>,

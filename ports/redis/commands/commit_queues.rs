@@ -43,7 +43,7 @@ impl<M> CommitQueues<M> {
         QueueId(self.last_id)
     }
 
-    /// Makes the later transactions on these keys wait in a queue, except for the keys of other queues.
+    /// Replaces the keys of a queue, so that later transactions on them wait there. Skips keys that other queues have.
     pub fn claim(&mut self, id: QueueId, scope: &Scope, keys: Vec<Bytes>) {
         self.free_keys(id);
         for key in keys {
@@ -66,7 +66,7 @@ impl<M> CommitQueues<M> {
         self.claim(id, scope, keys);
     }
 
-    /// The waiting transactions for which a group with so many members has room.
+    /// Dequeues as many waiting transactions as fit into a group that has `members` members already.
     pub fn take_waiting(&mut self, id: QueueId, members: usize) -> Vec<M> {
         let waiting = &mut self.queue(id).waiting;
         waiting.drain(..waiting.len().min(GROUP_MAX.saturating_sub(members))).collect()

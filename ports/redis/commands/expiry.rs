@@ -29,7 +29,7 @@ impl Unit {
         if matches!(self, Self::Ex | Self::Px) { key.now_ms() } else { 0 }
     }
 
-    /// The time in milliseconds since 1970, of an argument that is at least `least`.
+    /// Converts an argument to milliseconds since 1970; fails below `least`. Notes a relative time in the key.
     pub(crate) fn time(self, key: &Key, argument: &[u8], least: i64, command: &str) -> Result<i64, Failure> {
         let count = Some(integer(argument)?).filter(|count| *count >= least);
         let time = count.and_then(|count| count.checked_mul(self.ms())?.checked_add(self.zero(key)));
@@ -63,7 +63,7 @@ pub(crate) fn expire(key: &mut Key, arguments: &[Bytes], unit: Unit, command: &s
     Ok(applies.into())
 }
 
-/// Seconds are rounded half up.
+/// The `TTL` and `EXPIRETIME` commands: -1 without an expiry, and -2 for a missing key. Seconds are rounded half up.
 pub(crate) fn ttl(key: &Key, unit: Unit) -> Outcome {
     let rounded = |ms: i64| ms / unit.ms() + i64::from(2 * (ms % unit.ms()) >= unit.ms());
     let left = key.expiry().map(|time| rounded((time - unit.zero(key)).max(0)));

@@ -13,7 +13,7 @@ const SCALE: u128 = 10_u128.pow(17);
 pub(crate) struct Float(X87DoubleExtended);
 
 impl Float {
-    /// Converting a number to or from this text takes quadratic time.
+    /// The work to charge for converting a number to or from this text, which takes quadratic time.
     pub(crate) fn work(text: &[u8]) -> usize {
         text.len().pow(2) / 16
     }

@@ -55,7 +55,6 @@ impl GroupReplies {
 pub type GroupOutcome = Result<GroupReplies, RequestError>;
 
 impl Group {
-    /// Groups the calls of a batch by their keys.
     pub fn of(calls: Vec<(Bytes, Call)>) -> Vec<Self> {
         let mut by_key: BTreeMap<Bytes, Vec<BatchCall>> = BTreeMap::new();
         for (index, (key, call)) in calls.into_iter().enumerate() {
@@ -85,7 +84,7 @@ impl Group {
         self.calls().any(|call| call.effect() != Effect::Read)
     }
 
-    /// The operation that a linearizable bucket runs for a group that writes, if the key has the `version` of a `WATCH`.
+    /// The operation for a writing group in a linearizable bucket. A `version` from `WATCH` makes it conditional.
     pub fn operation(&self, version: Option<u64>) -> Operation {
         if version.is_none()
             && let [only] = self.calls.as_slice()

@@ -33,8 +33,8 @@ use crate::{
 /// After a run of this time, the remaining members wait for the next commit, so that a run ends before its locks do.
 const RUN_TIME: Duration = Duration::from_millis(250);
 
-/// Keys are locked one after the other, so a group with more keys locks only the hot ones, until it has lost this many
-/// races.
+/// Keys are locked one after the other, so a group with over `FEW_KEYS` keys locks only the hot ones, until it has lost
+/// `FEW_RACES` races.
 const FEW_KEYS: usize = 8;
 const FEW_RACES: usize = 3;
 
@@ -172,14 +172,12 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
         }
     }
 
-    /// The first step.
     pub fn begin(&mut self, now: Moment) -> Step {
         (self.now, self.try_began) = (now, now);
         self.admit_waiting();
         self.begin_pass()
     }
 
-    /// The bytes of the values that the group holds.
     pub fn snapshot_bytes(&self) -> usize {
         self.snapshot.bytes()
     }
@@ -263,7 +261,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
 
     fn run_next(&mut self, mut pass: Box<Pass<C>>) -> Step {
         while let Some(member) = pass.waiting.pop_front() {
-            // Whether such a watched key changes is known only after the commit.
+            // If an earlier member writes a watched key, only the commit shows whether that key changes.
             if pass.is_full || member.watched_keys().any(|key| pass.keys.is_written(key)) {
                 pass.deferred.push(member);
                 continue;
@@ -311,7 +309,9 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
         self.run_next(pass)
     }
 
+    /// Commits if the pass had all the values that it needed. Otherwise reads or locks the keys for another pass.
     fn after_pass(&mut self, keys: Keys) -> Step {
+        // A new writer joins the queue that has one of its keys, if there is one, which leaves `members` empty.
         let writes = keys.has_changes();
         if writes && self.origin == Origin::New {
             self.queue.queue_or_claim(keys.used(), &mut self.members);
@@ -361,6 +361,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
         Ok(Step::Commit { items, request: self.snapshot.locks.as_ref().map(|locks| locks.request) })
     }
 
+    /// Ends the group, unless a key has changed: then the members that don't watch that key run again.
     fn after_commit(&mut self, commit: Commit, outcome: Result<(), RequestError>) -> Step {
         let written: Arc<[Bytes]> =
             commit.items.iter().filter(|(_, writes)| *writes).map(|(key, _)| key.clone()).collect();
@@ -474,7 +475,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
         let members = std::mem::take(&mut self.members);
         let is_in_doubt = matches!(&outcome, Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt);
         let may_be_anothers_fault = outcome.is_err() && !is_in_doubt && members.len() > 1;
-        // Only the time of the oldest member is up.
+        // The group's deadline is only that of its oldest member, so the members return to the queue.
         if may_be_anothers_fault && self.deadline.since(self.now) < TIME_TO_RETRY {
             self.queue.defer(members);
             return Step::Done;

@@ -192,7 +192,7 @@ impl Items {
             self.len -= 1;
             self.sorted = None;
         }
-        // Commands are charged for the live items, but pass over all positions.
+        // Compact the gaps: commands are charged only for the live items, but scan all positions.
         if self.positions > 2 * self.len + GAPS_MAX {
             let mut live = Self::new(self.has_values);
             for (name, value) in self.iter() {

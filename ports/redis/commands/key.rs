@@ -69,7 +69,7 @@ pub struct Key {
     elements: Option<Elements>,
     pub(crate) environment: Environment,
     pub is_changed: bool,
-    /// The bytes that replies have taken, and that commands have passed over.
+    /// The bytes of the replies, plus the bytes that commands have scanned.
     pub work: usize,
     has_read_time: Cell<bool>,
     /// The last expiry that a command has computed from a time to live.
@@ -188,7 +188,7 @@ impl Key {
         Ok(self.clone())
     }
 
-    /// Takes the value and the expiry of another key.
+    /// Overwrites this key with the value and the expiry of `source`.
     pub(crate) fn copy(&mut self, source: Self) {
         *self = Self { is_changed: true, work: self.work + source.collection_len().unwrap_or(0) / 8, ..source };
     }
@@ -217,7 +217,7 @@ impl Key {
         }
     }
 
-    /// A time that has passed deletes the key.
+    /// Sets the expiry, or removes it with `None`. A time that has passed deletes the key.
     pub(crate) fn set_expiry(&mut self, time_ms: Option<i64>) {
         if time_ms.is_some_and(|time_ms| time_ms <= self.now_ms()) {
             self.delete();
@@ -227,7 +227,7 @@ impl Key {
         }
     }
 
-    /// The value, which is created empty if the key has none.
+    /// Marks the key as changed, and returns its value. A missing key gets an empty one with the bucket's time to live.
     fn changed(&mut self) -> &mut Sibling {
         self.is_changed = true;
         let mut expires_ms = None;
@@ -345,7 +345,7 @@ impl Key {
         Ok(new)
     }
 
-    /// Replaces a value of any type, with its expiry. Without items, the key is deleted.
+    /// Replaces a value of any type and its expiry, and returns the number of items. Without items, deletes the key.
     pub(crate) fn replace_items(&mut self, of: Type, items: Vec<Item>) -> Result<usize, Failure> {
         let mut new = Self::new(None, self.environment);
         let len = new.insert(of, items)?;
@@ -357,7 +357,7 @@ impl Key {
         Ok(len)
     }
 
-    /// Returns how many of the items were there. The key goes with its last item.
+    /// Removes items, and returns how many existed. Removing the last item deletes the key.
     pub(crate) fn remove(&mut self, of: Type, names: &[Bytes]) -> Result<usize, Failure> {
         let items = self.items(of)?;
         let before = items.len();

@@ -132,6 +132,7 @@ impl Keys {
         Ok(result)
     }
 
+    /// Marks a key as used, and returns the index of its entry, which may be new. A first use takes one of `room`.
     fn use_key(&mut self, name: &Bytes) -> Result<usize, Failure> {
         if name.is_empty() {
             return Err("ERR a key can't be empty".into());
@@ -183,7 +184,7 @@ impl Keys {
         }
     }
 
-    /// Lets the commands do only this much work, where that is less than the limit of a key.
+    /// Presets the work counter so that at most `work` remains before its limit.
     pub(crate) fn limit_work(&mut self, work: usize) {
         self.work = REDIS_REPLY_LEN_MAX.saturating_sub(work);
     }
@@ -206,7 +207,6 @@ impl Keys {
         self.entries.iter().any(Entry::is_written)
     }
 
-    /// All keys that the run has used.
     pub fn used(&self) -> Vec<Bytes> {
         self.entries.iter().filter(|entry| entry.is_used).map(|entry| entry.name.clone()).collect()
     }
@@ -222,7 +222,6 @@ impl Keys {
         self.entries.iter().filter_map(|entry| Some((entry.name.clone(), entry.key.len_near_limit()?))).collect()
     }
 
-    /// The key that was added first.
     pub(crate) fn into_first(self) -> Option<Key> {
         self.entries.into_iter().next().map(|entry| entry.key)
     }

@@ -29,7 +29,7 @@ impl LastWriterRun {
         group.calls().any(|call| matches!(call.effect(), Effect::Read | Effect::Delete))
     }
 
-    /// Runs the calls on `key`. `refuse` gives the error for each call that needs a linearizable bucket.
+    /// Runs the calls on `key`, and derives the write. `refuse` gives the error for calls that need linearizability.
     pub fn of(group: &Group, mut key: Key, is_transaction: bool, refuse: impl Fn(&Call) -> Failure) -> Self {
         let mut replies = Vec::with_capacity(group.calls.len());
         let mut has_written = false;

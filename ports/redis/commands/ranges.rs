@@ -64,7 +64,7 @@ fn between<'a, T: Ord>(members: &'a [Member], part: fn(&Member) -> &T, min: Boun
 }
 
 fn score_bound(text: &[u8]) -> Result<Bound<Score>, Failure> {
-    // Redis reads no digits as 0.
+    // Redis reads an empty number as 0.
     let score = |text: &[u8]| if text.is_empty() { Some(Score(0.0)) } else { Score::rounded(text) };
     let bound = match text {
         [b'(', rest @ ..] => score(rest).map(Bound::Excluded),
@@ -82,7 +82,6 @@ fn name_bound(text: &Bytes) -> Result<Bound<Bytes>, Failure> {
     }
 }
 
-/// The arguments of `ZRANGE` and its relatives.
 pub(crate) struct Range {
     bounds: Bounds,
     order: Order,

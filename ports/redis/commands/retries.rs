@@ -37,8 +37,8 @@ pub fn rule_of_group(group: &Group, error: &RequestError, is_transaction: bool) 
     rule(if group.writes() { Access::Write } else { Access::Read }, error)
 }
 
-/// Whether a group is one script that must run at the node of its connection: the proposer has declined it, or it may
-/// do without the key or the role that its request has needed.
+/// Whether a group is one script that must run as a transaction at the connection's node: the proposer has declined it,
+/// or the request was refused for a key or a role that the script may not need.
 pub fn needs_transaction(group: &Group, outcome: &GroupOutcome) -> bool {
     let is_declined = match outcome {
         Ok(done) => done.is_declined(),

@@ -42,7 +42,7 @@ impl PortRules for CommandRules {
         let Some(Run { mut key, replies, .. }) = self.run(write, &calls, value.clone(), time.of_proposer) else {
             return unchanged(&[]);
         };
-        // A script could return the same errors after a write, so its calls are declined instead.
+        // A script could return this error itself after a write, so a refusal has no replies, which means "declined".
         let errors = if has_script(&calls) { 0 } else { calls.len() };
         let refused = || unchanged(&vec![Reply::Error(Failure::TOO_MUCH_WORK); errors]);
         // The calls may be a transaction, which must not stop halfway.

@@ -93,14 +93,14 @@ pub struct ScriptBudget {
 }
 
 impl ScriptBudget {
-    /// A time in this range between two checks says that the thread has probably not been running.
+    /// A gap in this range between two checks probably means that the thread was descheduled.
     const PAUSE: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(20);
 
     pub fn new(limits: ScriptLimits) -> Self {
         Self { limits, instructions: 0, time: Duration::ZERO, counted: None, has_paused: false, kept_bytes: 0 }
     }
 
-    /// Leaves at most so many instructions and so much time.
+    /// Reduces the remaining budget to at most `instructions` and `time`.
     pub fn shorten(&mut self, instructions: u64, time: Duration) {
         self.instructions = self.instructions.max(self.limits.instructions.saturating_sub(instructions));
         self.time = self.time.max(self.limits.time.saturating_sub(time));

@@ -73,7 +73,7 @@ pub(crate) fn random_items(key: &mut Key, arguments: &[Bytes], of: Type) -> Outc
     Ok(if has_values { Reply::Pairs(replies) } else { Reply::Array(replies) })
 }
 
-/// One page has all items, as Redis has it for a small collection.
+/// `HSCAN`, `SSCAN` and `ZSCAN`. The first page has all items, as in Redis for a small collection.
 pub(crate) fn scan(key: &mut Key, arguments: &[Bytes], of: Type, command: &str) -> Outcome {
     ScanOptions::cursor(&arguments[0])?;
     let items = key.items(of)?;

@@ -77,7 +77,7 @@ impl Shape {
         self.clone().reply(&mut calls.map(|(name, call)| keys.call(name, call)))
     }
 
-    /// Tries the calls that set keys on copies. Returns the command's reply if any call must not run.
+    /// Dry-runs the calls of a command such as `MSET`. Returns the command's reply if one would fail, so none may run.
     fn refusal<'a>(&self, calls: impl Iterator<Item = &'a (Bytes, Call)>, keys: &mut Keys) -> Option<Reply> {
         let mut refusal = None;
         for (name, call) in calls {

@@ -55,7 +55,7 @@ impl Snapshot {
         if bytes > TRANSACTION_BYTES_MAX { Err(too_many_bytes(bytes as u64)) } else { Ok(items) }
     }
 
-    /// The transaction that ends the locks, if there are any.
+    /// Forgets the locks, and returns the transaction that releases them; `None` without locks.
     pub fn unlock(&mut self, bucket: &str) -> Option<Transact> {
         let Locks { request, keys, .. } = self.locks.take()?;
         Some(Transact { items: keys.into_iter().map(|key| unlocking(key, bucket)).collect(), request })

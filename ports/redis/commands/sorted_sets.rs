@@ -35,7 +35,7 @@ pub(crate) fn sorted(key: &mut Key) -> Result<Arc<[Member]>, Failure> {
     Ok(members)
 }
 
-/// Up to `count` of these ascending members in an order, after the first `offset`.
+/// Up to `count` members in `order`, after skipping `offset`. `members` must be ascending.
 pub(crate) fn page(key: &mut Key, members: &[Member], order: Order, offset: usize, count: usize) -> Vec<Member> {
     let page = match order {
         Order::Ascending => Vec::from_iter(members.iter().skip(offset).take(count).cloned()),
@@ -78,7 +78,6 @@ pub(crate) fn zmscore(key: &mut Key, names: &[Bytes]) -> Outcome {
     names.iter().map(|name| zscore(key, name)).collect::<Result<_, _>>().map(Reply::Array)
 }
 
-/// The options of `ZADD`, by their names.
 #[derive(Default)]
 struct AddOptions {
     nx: bool,

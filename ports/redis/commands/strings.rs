@@ -90,10 +90,11 @@ pub(crate) fn set(key: &mut Key, arguments: &[Bytes], command: &str) -> Outcome 
     let old = options.gets.then(|| key.string()).transpose()?;
     let holds = options.condition.map_or(Ok(true), |condition| condition.holds(key))?;
     if holds && time.is_some_and(|time| time <= key.now_ms()) {
-        // A missing key stays unchanged, so its `WATCH` holds.
+        // The new value would expire at once. A missing key stays unchanged, so its `WATCH` holds.
         key.delete();
     } else if holds {
-        // A lease may outlast its time after a failover, and the new value must not be gone at once.
+        // `KEEPTTL` keeps at least 1 ms: a lease may outlast its time after a failover, and the new value must not
+        // expire at once.
         let kept =
             (options.has_expiry_flag && key.exists()).then(|| key.expiry().map(|time| time.max(key.now_ms() + 1)));
         key.replace(&arguments[0])?;

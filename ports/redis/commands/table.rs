@@ -253,7 +253,6 @@ impl Call {
         self.arguments.iter().map(Bytes::len).sum()
     }
 
-    /// Whether the call's command has a flag.
     pub fn has(&self, flag: Flag) -> bool {
         self.command.has(flag)
     }
@@ -263,7 +262,7 @@ impl Call {
         matches!(self.effect(), Read | Update)
     }
 
-    /// A failed command changes nothing.
+    /// Runs the call, and charges the size of its reply as work. A failed command changes nothing.
     pub fn run(&self, key: &mut Key) -> Reply {
         let reply = key.charge(0).and_then(|()| (self.command.run)(key, &self.arguments)).unwrap_or_else(Reply::Error);
         key.settle();

@@ -35,7 +35,7 @@ impl Watched {
         if self.is_executing { *self.versions.values().next()? } else { None }
     }
 
-    /// Makes a transaction depend on the watched keys. Returns whether one of those that it has read has changed.
+    /// Makes the run depend on the watched keys. Returns whether any that it has read differs from its watched version.
     pub fn has_changed_in(&self, keys: &mut Keys) -> bool {
         let mut has_changed = false;
         for (key, version) in &self.versions {
@@ -44,7 +44,7 @@ impl Watched {
         has_changed && !failpoints::is_planted(PlantedBug::IgnoreWatchedKeys)
     }
 
-    /// Notes the outcome of a request of this connection, for any key.
+    /// If the group's key is watched, records its first version, or sets `is_touched` if the key may have changed.
     pub fn observe(&mut self, group: &Group, outcome: &GroupOutcome) {
         let Some(version) = self.versions.get_mut(&group.key) else {
             return;

@@ -60,6 +60,7 @@ impl Arguments<'_> {
         self.bad(index, &format!("{wanted} expected, got {}", self.values.get(index).map_or("no value", type_name)))
     }
 
+    /// Lua's "bad argument" error. `index` counts from 0; the message counts from 1, without a method's `self`.
     pub fn bad(&self, index: usize, cause: &str) -> Error {
         let called = self.lua.inspect_stack(0, |frame| {
             let names = frame.names();

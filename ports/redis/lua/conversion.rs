@@ -46,7 +46,7 @@ pub fn failure_of(lua: &Lua, error: Value) -> Result<Failure> {
             None => format!("ERR {}", type_name(&error)),
         },
     };
-    // A function of Lua that the sandbox has called for the script names the sandbox's line.
+    // An error raised inside `sandbox.lua` has the sandbox's line number: replace it with the script's.
     let line = Run::of(lua)?.line;
     if let Some((_, message)) = text.strip_prefix("ERR sandbox:").and_then(|rest| rest.split_once(' ')) {
         text = match line {
@@ -98,7 +98,7 @@ impl Converter<'_> {
         Ok(reply)
     }
 
-    /// A table that is used many times makes a reply far larger than Lua's heap.
+    /// Charges a reply to the budget: a table that occurs many times can make a reply far larger than Lua's heap.
     fn count(&self, reply: &Reply) -> Result<()> {
         keep(self.lua, reply.size())?;
         spend(self.lua, 1)

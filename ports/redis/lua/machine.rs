@@ -113,7 +113,7 @@ impl Machine {
         }
     }
 
-    /// Does work as a [`Run`], which has the keys and the budget meanwhile.
+    /// Calls `work` under the script limits. A [`Run`] holds the keys and the budget meanwhile, and then returns them.
     fn counted<T>(
         &mut self,
         keys: &mut Keys,

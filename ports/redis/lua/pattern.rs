@@ -61,7 +61,6 @@ impl<'a> Matcher<'a> {
         self.rest(start, 0)
     }
 
-    /// The number of captures of the last match.
     pub fn captures(&self) -> usize {
         self.slots.len()
     }
@@ -175,7 +174,8 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// The item after the set at `item`, if the text enters that set at `at`. The text has a NUL at both ends.
+    /// Matches `%f[set]`: if the text enters the set at `at`, returns the pattern index after the set. The text counts
+    /// as having a NUL at both ends.
     fn frontier(&mut self, at: usize, item: usize) -> Result<Option<usize>> {
         let end = self.class_end(item)?;
         self.step(end - item)?;

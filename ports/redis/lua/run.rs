@@ -87,7 +87,7 @@ pub fn spend(lua: &Lua, steps: usize) -> Result<()> {
     }
 }
 
-/// Fails if a script must not have this many bytes outside Lua's heap.
+/// Stops the script if a temporary buffer of `len` bytes outside Lua's heap would exceed its memory limit.
 pub fn check_len(lua: &Lua, len: usize) -> Result<()> {
     let mut run = Run::of(lua)?;
     if len > run.budget.limits.memory { Err(run.stop(Stop::Limit(ScriptLimit::Memory))) } else { Ok(()) }
@@ -126,7 +126,7 @@ pub fn note_line(lua: &Lua, error: Value) -> Result<Value> {
     Ok(error)
 }
 
-/// Whether a script may catch an error, and the value that it gets.
+/// Returns whether the script may catch an error, and the value that it gets. An uncatchable error stops the run.
 pub fn caught(lua: &Lua, error: Value) -> Result<(bool, Value)> {
     let value = match &error {
         _ if Run::of(lua)?.stop.is_some() => None,

@@ -8,7 +8,7 @@ use cartwheel_redis::ScriptBudget;
 /// The time that scripts may take beyond half of the thread's time.
 const BURST: Duration = Duration::from_millis(2);
 
-/// What is left for a script beyond that: enough for a lock or a rate limiter. Others go to the script worker.
+/// A script's budget once the burst is used up: enough for a lock or a rate limiter. Others go to the script worker.
 const SMALL_INSTRUCTIONS: u64 = 300;
 const SMALL_TIME: Duration = Duration::from_micros(200);
 

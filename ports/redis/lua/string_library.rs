@@ -1,4 +1,4 @@
-//! The string functions whose time in Lua's own library has no bound that memory gives.
+//! Replacements for those of Lua's string functions whose time the memory limit does not bound.
 
 use mlua::{Function, IntoLua, Lua, LuaString, MultiValue, Result, Table, Value};
 
@@ -6,7 +6,7 @@ use crate::arguments::{Arguments, function, type_name};
 use crate::pattern::{Capture, Matcher, before_nul};
 use crate::run::{Raised, Run, check_len, failure};
 
-/// The name in the registry of the sandbox's function that asks a script's function or table for a replacement.
+/// The registry key of the sandbox function that gets a `gsub` replacement from a script's function or table.
 pub const REPLACE: &str = "replace";
 
 /// The most calls of `gsub` within each other's replacement functions.
@@ -45,7 +45,7 @@ impl IntoLua for Capture<'_> {
     }
 }
 
-/// The captures of a match; if its pattern has none, the first `least` of only the whole match.
+/// The captures of a match. For a pattern without captures: the whole match if `least` is 1, and nothing if it is 0.
 fn captures(lua: &Lua, matcher: &Matcher<'_>, (start, end): (usize, usize), least: usize) -> Result<MultiValue> {
     (0..matcher.captures().max(least)).map(|index| matcher.capture(index, start, end)?.into_lua(lua)).collect()
 }

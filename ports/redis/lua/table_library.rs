@@ -76,7 +76,7 @@ fn remove(arguments: Arguments<'_>) -> Result<MultiValue> {
     Ok(MultiValue::from_vec(vec![removed]))
 }
 
-/// The real function shares its state with the whole process. This one is SplitMix64 (Steele et al., OOPSLA 2014).
+/// `math.random` by SplitMix64 (Steele et al., OOPSLA 2014). Lua's own generator is shared by the whole process.
 fn random(arguments: Arguments<'_>) -> Result<f64> {
     let mut bits = {
         let mut run = Run::of(arguments.lua)?;

@@ -18,7 +18,7 @@ use crate::table;
 /// The age up to which a plain `INFO` reuses the sizes of the databases. Some libraries send one on each connection.
 const SIZES_AGE: Duration = Duration::from_secs(60);
 
-/// The time for counting the databases, after which `INFO` has the last sizes.
+/// The time limit for counting the databases. After it, `INFO` shows the previous sizes.
 const COUNT_TIMEOUT_MS: u32 = 1000;
 
 fn asks_for(wanted: &[Bytes], name: &str) -> bool {
@@ -58,7 +58,6 @@ impl Session<'_> {
         futures::future::join_all(counts).await;
     }
 
-    /// The `wanted` sections.
     pub(super) fn info(&self, wanted: &[Bytes]) -> Reply {
         let server_fields: fn(&Self) -> String = Self::server_fields;
         let sections = [

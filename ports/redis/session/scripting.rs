@@ -81,7 +81,7 @@ impl Session<'_> {
         }
     }
 
-    /// The script of a command, and the call with its text.
+    /// Finds or compiles the script of an `EVAL` or `EVALSHA`, and returns it with an `eval` call that has its text.
     async fn script_call(&self, form: ScriptForm, mut words: Vec<Bytes>) -> Result<(Arc<CachedScript>, Call), Failure> {
         // Even a script without keys takes the node's time, and so needs a role.
         self.database(Access::Read).await?;
@@ -101,6 +101,7 @@ impl Session<'_> {
         Ok((script, Call::new("eval", words)?))
     }
 
+    /// Runs a script with room for no key, so that it stops at the first key that it touches.
     fn probe(&self, call: &Call, is_read_only: bool) -> Probed {
         let gateway = &self.shared.gateway;
         let seed = u128::from_be_bytes(gateway.request_id().0) as u64;
@@ -133,7 +134,7 @@ impl Session<'_> {
         Some(script)
     }
 
-    /// Compiles a script, and makes it known. The scripts of a user who may not write the database stay at this node.
+    /// Compiles and caches a script, and stores it in the cluster if the user may write the database.
     async fn add_script(&self, sha: String, text: &Bytes, kind: Kind) -> Result<Arc<CachedScript>, Failure> {
         let database = self.database(Access::Read).await?;
         let checked = text.clone();

@@ -59,7 +59,8 @@ impl Session<'_> {
         }
     }
 
-    /// Runs a batch as a transaction if its database wants that and can, after the earlier commands of the connection.
+    /// Runs a batch as a transaction, after the connection's earlier commands. Returns it unrun, as `ByKey`, if it has
+    /// one key, or if it can't be a transaction and the settings allow running it key by key.
     async fn run_atomically(&mut self, name: &str, batch: Batch, watched: Option<&Watched>) -> Result<Ran, Failure> {
         if batch.is_on_one_key(watched) {
             return Ok(Ran::ByKey(batch));
@@ -95,7 +96,7 @@ impl Session<'_> {
             self.count_refusal(name);
             return Err(failure);
         }
-        // The operator has chosen any other bucket to run key by key.
+        // In any other bucket, running key by key is the operator's choice, and is not counted.
         if bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch {
             self.shared.gateway.count_non_atomic_command(name);
         }

@@ -19,13 +19,13 @@ use crate::ring::{Ring, Target};
 use crate::store::SliceId;
 use crate::time::{Moment, WallTime};
 
-/// The pause after a Prepare of the slice. A rival that has preempted this node since has a write to make, unlike this
-/// node.
+/// The pause before a slice is prepared ahead again. A rival that has preempted this node has a write to make, and this
+/// node has none.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 impl<C> Coordinator<C> {
-    /// Prepares a round for each slice of this shard in which this node is the first proposer and has none. `shards` are
-    /// this shard and the number of shards. Call this about once a second.
+    /// Prepares a round for each slice of this shard in which this node is the first proposer and has no round.
+    /// `shards` is the number of shards. Call this about once a second.
     pub fn prepare_ahead(
         &mut self,
         (shard, shards): (ShardId, u16),
@@ -82,7 +82,7 @@ fn targets_in(ring: &Ring, slices: Vec<SliceId>) -> Vec<Target> {
         let Some(bucket) = ring.buckets_in(keyspace).find(|bucket| bucket.is_linearizable()) else {
             continue;
         };
-        // One try in as many as there are partitions hits a given partition.
+        // Brute force: with P partitions, one key in P hashes to a given partition.
         for key in (0..u32::MAX).map(u32::to_be_bytes) {
             if partitions.remove(&KeyHash::of(bucket.id, &key).partition(ring.layout().partition_bits())) {
                 targets.push(ring.target(bucket, &Bytes::copy_from_slice(&key)));

@@ -21,7 +21,7 @@ const BLOCKED_MAX: usize = FORWARD_CREDITS as usize / 4;
 const BLOCKED_BYTES_MAX: usize = FORWARD_CREDIT_BYTES / 4;
 
 impl<C> Proposer<'_, C> {
-    /// Refuses the request with `Overloaded` if too many are blocked.
+    /// Parks a request until the intent of `owner` is resolved. Replies `Overloaded` if too many requests are parked.
     pub(super) fn block(&mut self, mut request: Box<Request<C>>, owner: IntentOwner) {
         let mut count = 0;
         let mut bytes = 0;
@@ -58,6 +58,7 @@ impl<C> Proposer<'_, C> {
         self.state().queues.entry(key.clone()).or_default().splice(0..0, rest);
     }
 
+    /// For each key blocked for `LOOK_AGAIN_AFTER`, asks the resolver to check the intent, and dispatches the requests.
     pub(super) fn sweep_blocked(&mut self) {
         let now = self.now;
         let is_due = |_: &StoredKey, blocked: &mut Blocked<C>| now.since(blocked.since) >= LOOK_AGAIN_AFTER;

@@ -219,7 +219,7 @@ impl<C> Proposer<'_, C> {
         if !self.is_pending(&mut request) {
             return;
         }
-        // The bucket was there when the request began.
+        // A request that has waited may find its bucket deleted.
         if request.started < self.now
             && !failpoints::is_planted(PlantedBug::RetryInADeletedBucket)
             && let Err(error) = self.machine.ring.check_not_deleted(&request.target.bucket)
@@ -246,6 +246,7 @@ impl<C> Proposer<'_, C> {
     }
 
     /// Sends a request to the proposer or relay `to`, or retries later if the credits for that peer are spent.
+    /// `relayed` is `Some(true)` if `to` is a relay, and otherwise `None`.
     fn forward(&mut self, request: Box<Request<C>>, to: NodeId, relayed: Option<bool>) {
         let encoded = request.message.encoded();
         let len = encoded.body.len();
@@ -305,7 +306,7 @@ impl<C> Proposer<'_, C> {
         self.wait(request);
     }
 
-    /// Parks a request. It is dispatched again at the next timer tick, or when a Prepare for its token range ends.
+    /// Parks a request. It is dispatched again at the next timer tick, or when a Prepare for its slice ends.
     pub(super) fn wait(&mut self, request: Box<Request<C>>) {
         self.state().waiting.entry(request.target.stored.slice()).or_default().push(request);
     }
@@ -338,7 +339,7 @@ impl<C> Proposer<'_, C> {
     /// unknown.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
         let refuses_only_last_attempt = !error.is_ambiguous() && !error.is_definite();
-        // A client that has hedged takes `RetryTooLate` to mean that the hedge has had no effect.
+        // A client would take `RetryTooLate` to mean that its hedged attempt has had no effect.
         if request.is_in_doubt && (refuses_only_last_attempt || error == RequestError::RetryTooLate) {
             let required = self.voters(&request.target).required;
             return RequestError::QuorumUnreachable { required, acknowledged: 0, failed: required };

@@ -143,8 +143,7 @@ impl Poll {
         self.replied.insert(place);
     }
 
-    /// Counts the owner at `place` towards the quorum, unless its store has lost its data. `recovery_state` is the recovery
-    /// state that the store has reported.
+    /// Counts the owner at `place` towards the quorum, unless its store has lost its data.
     fn agree(&mut self, place: usize, recovery_state: RecoveryState) {
         if recovery_state != RecoveryState::Lost {
             self.agreeing.insert(place);
@@ -162,8 +161,8 @@ impl Poll {
         self.is_read() && !dissenters.is_empty()
     }
 
-    /// Whether the record of an Accept was never chosen, and never will be: a quorum has not voted for it in this round or
-    /// a later one, and votes in its bucket no more.
+    /// Whether the record of an Accept was never chosen, and never will be: a quorum has closed the bucket without
+    /// having voted in this round or a later one.
     pub(super) fn is_ruled_out(&self) -> bool {
         self.voters.is_quorum(self.closed.without(self.interrupted))
     }

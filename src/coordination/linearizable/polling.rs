@@ -283,7 +283,7 @@ impl<C> Proposer<'_, C> {
         let ranking = &self.machine.peers.detector.ranking;
         let is_slow = |task: &Task<C>| match task {
             Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= LATE_AFTER,
-            // A request that is passed on may have been late at its sender already.
+            // A request that was forwarded to this node may have been late at its sender already.
             Task::Forward { to, sent, request: Some(request), .. } => {
                 now.since(*sent) >= LATE_AFTER || request.forwarded_by.is_some() && !ranking.is_healthy(*to)
             }
@@ -360,9 +360,9 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Whether a healthy owner has taken over from `proposer`, or can relay to it.
+    /// Whether `proposer` is unreachable, unhealthy or isolated, and a healthy owner can propose or relay the request.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
-        // Under overload every forwarded request is late, and each sweep would compute the voters of every request.
+        // Fast path: under overload all forwarded requests are late, and computing their voters would slow each sweep.
         if self.machine.has_good_link(proposer) && self.machine.peers.detector.ranking.bad_links.is_empty() {
             return false;
         }

@@ -49,8 +49,8 @@ const BATCH_MAX: usize = 256;
 const PREPARE_BACKOFF: Duration = Duration::from_millis(20);
 const DOUBLINGS_MAX: u32 = 4;
 
-/// The round trips by which the backoff is longer: this node's Prepare, pull and refused Accept, after which the rival
-/// needs as many for its own batch.
+/// The round trips added to the backoff: three for this node's Prepare, pull and refused Accept, and three for the
+/// rival's batch.
 const BACKOFF_ROUND_TRIPS: u32 = 6;
 
 /// A round that has lasted this long after its backoff resets the backoff.
@@ -60,7 +60,6 @@ const STEADY_AFTER: Duration = Duration::from_secs(1);
 const UNFIT_FOR: Duration = Duration::from_millis(500);
 
 impl<C> Proposer<'_, C> {
-    /// The state of this node's round for the slice of a key.
     fn round(&mut self, target: &Target) -> &mut OwnRound {
         self.state().rounds.entry(target.stored.slice()).or_default()
     }
@@ -246,7 +245,7 @@ impl<C> Proposer<'_, C> {
             // The target of a busy key passes from batch to batch, and so may have an old schema.
             let bucket = self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket);
             proposal.table = Port::of(bucket, self.machine.ports.tables.as_ref());
-            // With the skew, an entry that is evicted for its age refuses no retry.
+            // Keep entries for `skew_ms` longer, so that evicting an old entry never refuses a retry within the window.
             proposal.dedup =
                 DedupPolicy::of_items(retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms);
         }
@@ -330,7 +329,7 @@ impl<C> Proposer<'_, C> {
         {
             own_round.won = Some(WonRound { round: *round, stage: poll.voters.stage, clock: None });
         }
-        // The requests of a key gather in its queue. Otherwise all but the first would wait for a second batch.
+        // Open a queue for each key first, so that all its waiting requests form one batch.
         let mut gathering = Vec::new();
         for request in self.state().waiting.remove(&poll.target.stored.slice()).unwrap_or_default() {
             if !self.state().queues.contains_key(&request.target.stored) {
@@ -437,7 +436,6 @@ impl<C> Proposer<'_, C> {
         self.round(target).unfit = Some(Unfit { until: self.now.after(UNFIT_FOR), cause });
     }
 
-    /// Sends the outcome of an operation to its client.
     fn finish(&mut self, request: &mut Request<C>, outcome: Result<Outcome, RequestError>, poll: &Poll) {
         // If the client has asked for a trace, add the owners that formed the quorum.
         if let Some(explain) = &mut request.explain {

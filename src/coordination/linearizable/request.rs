@@ -64,7 +64,6 @@ impl<C> Request<C> {
         self.refusals.iter().any(|(refuser, _)| *refuser == owner)
     }
 
-    /// Translates the outcome of the operation into the reply for the client.
     pub(super) fn reply_to(
         &mut self,
         outcome: Outcome,
@@ -95,7 +94,7 @@ impl<C> Request<C> {
             }
             Verdict::Changed(total) => Ok(self.success(version, value, Some(total), secret)),
             Verdict::Unchanged => Ok(self.success(version, value, None, secret)),
-            // The retry of a port's write that has run, and whose replies were not kept.
+            // A retry of an applied Redis or DynamoDB write, whose replies were not kept.
             Verdict::Integer(_) | Verdict::Ok | Verdict::Nil | Verdict::Replies => Err(RequestError::RetryTooLate),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
@@ -147,7 +146,8 @@ impl<C> Request<C> {
     }
 }
 
-/// The reply to a put of Redis commands or of a transaction's step, with their encoded `replies`.
+/// The reply to a put of Redis commands or of a transaction's step, with their encoded `replies`. The field `total`
+/// carries the size of a collection that is near its limit.
 fn encoded_reply(version: u64, replies: Bytes, len_near_limit: Option<usize>) -> ClientReply {
     ClientReply::Put(PutDone {
         context: Bytes::new(),
@@ -218,6 +218,7 @@ pub(super) fn operation_of(
     }
 }
 
+/// Decodes and validates a step of a transaction, and translates it into an operation on a register.
 fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result<Operation, RequestError> {
     let AddressedStep { bucket: id, step } = decode(Put::KIND, encoded).map_err(RequestError::malformed)?;
     // The sender or this node has not heard of a truncation yet.

@@ -51,7 +51,7 @@ impl<C> Coordinator<C> {
                 continue;
             }
             if self.peers.detector.ranking.is_isolated(owner, voters.proposer_nodes()) {
-                // No request is late at a skipped owner, so its report would expire.
+                // Keep probing the skipped owner, or its report of bad links would expire.
                 self.peers.detector.watch(owner, Concern::Relay);
                 continue;
             }
@@ -86,7 +86,7 @@ impl<C> Coordinator<C> {
         if is_from_owner || request.is_relayed || failpoints::is_planted(PlantedBug::PreemptAcrossACutLink) {
             return None;
         }
-        // The sender's link to the proposer has stalled, and now this node's. The relay's link may be the next.
+        // The proposer's links to the sender and to this node have both stalled, so a relay's link may stall too.
         let is_new_stall =
             self.peers.is_linked(proposer) && !self.peers.detector.ranking.slow_since.contains_key(&proposer);
         if is_new_stall && request.forwarded_by.is_some() && request.operation.is_retry {

@@ -28,6 +28,7 @@ pub(super) struct Table<'a> {
 }
 
 impl Table<'_> {
+    /// Marks a write as an SDK's retry, whose first attempt may be as old as the retry window.
     pub(super) fn retry(&self) -> WriteUse {
         WriteUse::Retry(WallTime(self.now.0.saturating_sub(self.retry_window_ms)))
     }
@@ -38,7 +39,8 @@ impl Table<'_> {
         Ok(Change::Port(Arc::new(write)))
     }
 
-    /// Lets other protocols store only valid items, as imports and restores do. The expiry is that of the item.
+    /// Validates a write from another protocol, such as an import or a restore: refuses invalid items and increments,
+    /// and sets the expiry of `change` from the item.
     pub(super) fn admit(&self, change: &mut Change) -> Result<(), RequestError> {
         let Port { bucket, rules } = &self.port;
         let refused = |cause| RequestError::NotAnItem { name: self.target.bucket.name.clone(), cause };

@@ -77,7 +77,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// The shortest path from a vertex (a node or the pool) with too many places to a vertex with too few.
+    /// Finds the shortest path from a vertex with too many places to one with too few. Returns the search and that end.
     fn search(&self) -> Option<(Search, usize)> {
         let mut search = self.start()?;
         loop {
@@ -220,7 +220,7 @@ impl Search {
         self.labels[vertex].map_or(0, |label| label.distance)
     }
 
-    /// Marks a node or the pool as reached, if it is not reached yet and is within the current search distance.
+    /// Marks a vertex as reached. Returns false if it was reached before, or is beyond the current search distance.
     fn label(&mut self, vertex: usize, distance: i64, from: Origin) -> bool {
         if self.labels[vertex].is_some() {
             return false;

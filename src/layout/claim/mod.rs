@@ -37,6 +37,7 @@ pub fn claim(request: &ClaimRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError>
     let mut sets = OwnerSets::new(&roster, &former, &shares, depth);
     let mut places = sets.kept(request.partitions);
     spread::fill(&mut places, &sets, &shares.nodes);
+    // The extra entry is for `nobody`, the owner of the empty places, who must end up with none.
     let bounds = [&shares.nodes[..], &[Bounds { least: 0, most: 0 }]].concat();
     Balance::new(&mut places, &mut sets, &bounds).settle();
     spread::spread(&mut places, &sets);

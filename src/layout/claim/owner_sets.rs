@@ -77,6 +77,7 @@ impl<'a> OwnerSets<'a> {
         places.others(place).filter(move |owner| *owner != nobody)
     }
 
+    /// Describes an empty place in a partition whose other owners are `others`.
     fn gap<I: Iterator<Item = usize> + Clone>(&self, others: I) -> Gap<'_, I> {
         let others_after = self.depth - 1 - others.clone().count();
         let mut gap = Gap { sets: self, others, is_bound: false };

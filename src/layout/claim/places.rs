@@ -23,17 +23,14 @@ impl Places {
         Self { width, owners, held, positions }
     }
 
-    /// How many places each partition has.
     pub fn width(&self) -> usize {
         self.width
     }
 
-    /// How many places there are.
     pub fn len(&self) -> usize {
         self.owners.len()
     }
 
-    /// How many places a node has.
     pub fn count(&self, node: usize) -> usize {
         self.held[node].len()
     }
@@ -62,7 +59,6 @@ impl Places {
         owners.filter(move |(at, _)| *at != position).map(|(_, owner)| *owner)
     }
 
-    /// Gives a place to another node.
     pub fn give(&mut self, place: usize, node: usize) {
         let position = self.positions[place];
         let held = &mut self.held[self.owners[place]];

@@ -36,7 +36,7 @@ pub fn ordered(sets: &Places, roster: &Roster, former: &Former) -> Vec<Vec<usize
     lists
 }
 
-/// Removes the last owner from each partition, so that `depth` owners are left.
+/// Chooses and removes the last owner of each partition, so that `depth` owners are left. Returns the removed owners.
 fn shorten(rest: &mut [Vec<usize>], roster: &Roster, former: &Former, depth: usize) -> Vec<usize> {
     let shares = Shares::new(roster, rest.len(), depth);
     let mut prefixes = Prefixes { roster, former, zones: &shares.zones, depth, last: Vec::with_capacity(rest.len()) };

@@ -38,22 +38,16 @@ pub struct ClaimRequest<'a> {
 /// Why the claim can't compute a layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ClaimError {
-    /// The number of partitions is invalid.
     #[error("{partitions} partitions: there must be 1 to {PARTITIONS_MAX}")]
     Partitions { partitions: usize },
-    /// The number of owners per partition is invalid.
     #[error("{depth} owners for each partition: there must be 1 to {N_MAX}")]
     Depth { depth: usize },
-    /// The current layout has another number of partitions.
     #[error("the current layout has {current} partitions, and the new one {partitions}")]
     PartitionsDiffer { current: usize, partitions: usize },
-    /// A node appears twice among the candidates.
     #[error("{node} is named twice: each node has one capacity and one zone")]
     Duplicate { node: NodeId },
-    /// There are more candidates than a layout can have.
     #[error("{candidates} nodes: a cluster has at most {LAYOUT_MEMBERS_MAX}")]
     TooManyNodes { candidates: usize },
-    /// All candidates have capacity 0.
     #[error("none of {candidates} nodes has a capacity above 0: give one to a node that stays")]
     NoCapacity { candidates: usize },
 }
@@ -93,7 +87,6 @@ fn check_candidates(all: &[Candidate]) -> Result<(), ClaimError> {
 pub struct Roster {
     /// The node ids, in ascending order.
     pub nodes: Vec<NodeId>,
-    /// The capacity of each node.
     pub capacities: Vec<u32>,
     /// The zone of each node, as a number from zero.
     pub zones: Vec<usize>,

@@ -19,7 +19,6 @@ const ROUNDS_MAX: usize = 32;
 /// The weight of a node with one place. A node with k places has 1/k of this weight.
 const WEIGHT: usize = 1 << 20;
 
-/// A layout whose places are being swapped.
 struct Spread<'a> {
     places: &'a mut Places,
     sets: &'a OwnerSets<'a>,
@@ -59,7 +58,7 @@ impl Spread<'_> {
         from[chance % from.len()]
     }
 
-    /// Swaps the owners of two places, if the rules allow the swap and the swap improves the spread.
+    /// Swaps the owners of two places if the rules allow it and the spread improves. Returns whether they were swapped.
     fn exchange(&mut self, one: usize, other: usize) -> bool {
         if !self.may_exchange(one, other) {
             return false;
@@ -115,6 +114,7 @@ impl Meetings {
         others.map(|other| self.change(node, other, -1)).sum()
     }
 
+    /// Adds `by` (1 or -1) to the partitions that two nodes share. Returns the weighted change of that count's square.
     fn change(&mut self, node: usize, other: usize, by: i32) -> u64 {
         let nodes = self.weights.len();
         let before = self.counts[node * nodes + other];

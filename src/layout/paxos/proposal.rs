@@ -28,7 +28,6 @@ pub struct Voters {
 }
 
 impl Voters {
-    /// Voters of which a majority decides.
     pub fn majority(nodes: Vec<NodeId>, lost: BTreeSet<NodeId>) -> Self {
         let are_all_asked = false;
         Self { nodes, former: Vec::new(), lost, are_all_asked }
@@ -39,7 +38,6 @@ impl Voters {
         Self { nodes, former: Vec::new(), lost: BTreeSet::new(), are_all_asked: true }
     }
 
-    /// The round of the first proposal to these voters.
     pub fn first_round(&self) -> u64 {
         if self.are_all_asked { Ballot::FIRST_ROUND_OF_ALL } else { 1 }
     }
@@ -66,7 +64,6 @@ enum ProposalState {
     Accepting,
 }
 
-/// A request to a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Request<V> {
     /// For [`Vote::promise`](super::Vote::promise).
@@ -80,7 +77,6 @@ pub enum Request<V> {
 pub enum ProposalStep<V> {
     /// Send this request to these voters at once. Each request is returned only once.
     Send(Request<V>, Vec<NodeId>),
-    /// Wait for the next reply.
     Wait,
     /// This value is permanently chosen, and may be the value of another proposer.
     Chosen(V),
@@ -158,6 +154,7 @@ impl<V: Value> Proposal<V> {
         }
     }
 
+    /// Counts a promise, and adopts the value with the newest ballot among those that must be adopted.
     fn promised(&mut self, voter: NodeId, promise: Promise<V>) {
         let accepted = promise.accepted.into_iter();
         let accepted = accepted.filter(|accepted| self.own.must_adopt(&accepted.value));

@@ -30,7 +30,6 @@ pub(super) enum Reply {
 pub(super) enum Outcome {
     /// A majority is still possible.
     Open,
-    /// A majority has agreed.
     Agreed,
     /// Enough voters are available, but too many voters have promised a newer ballot.
     Preempted,
@@ -46,7 +45,6 @@ pub(super) enum Outcome {
 pub struct VotersMissing {
     /// The number of voters that have to agree: a majority, or all voters if too many votes are lost.
     pub required: usize,
-    /// The number of all voters.
     pub members: usize,
     /// The number of voters that have agreed, have promised a newer ballot, or may still reply.
     pub available: usize,
@@ -85,7 +83,6 @@ impl Tally {
         Self(groups.map(|nodes| Group::of(nodes, voters, ballot)).collect())
     }
 
-    /// The voters that have not replied yet.
     pub(super) fn awaited(&self) -> Vec<NodeId> {
         let awaited = self.0.iter().flat_map(|group| &group.replies).filter(|(_, reply)| **reply == Reply::Awaited);
         Vec::from_iter(BTreeSet::from_iter(awaited.map(|(voter, _)| *voter)))
@@ -109,7 +106,8 @@ impl Tally {
 }
 
 impl Group {
-    /// An empty group, which needs a majority, or in a unanimous round every voter that is not force-removed.
+    /// A group without replies. It needs a majority, and in a unanimous round also every voter that is not
+    /// force-removed.
     fn of(nodes: &[NodeId], voters: &Voters, ballot: Ballot) -> Self {
         let majority = nodes.len() / 2 + 1;
         let replies: BTreeMap<_, _> = nodes

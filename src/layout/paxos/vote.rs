@@ -24,7 +24,6 @@ pub struct Accepted<V> {
 /// The promise to accept nothing at an older ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Promise<V> {
-    /// The promised ballot.
     pub ballot: Ballot,
     /// The values that the voter has accepted, except values that a later value has replaced.
     pub accepted: Vec<Accepted<V>>,
@@ -117,7 +116,6 @@ impl<V: Value> Vote<V> {
 }
 
 impl<V, R> Unsaved<V, R> {
-    /// The vote to save.
     pub fn vote(&self) -> &Vote<V> {
         &self.vote
     }

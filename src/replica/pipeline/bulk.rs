@@ -52,6 +52,7 @@ impl<A: Clone> Pipeline<A> {
         lens
     }
 
+    /// Adds a key's index changes to the open batch. `expiry` is that of the old record; no `record` means a removal.
     pub(super) fn index(&mut self, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
         let Some(OpenBatch { batch, .. }) = &mut self.open else {
             return;

@@ -223,8 +223,8 @@ pub struct ReplicationChange {
 }
 
 impl ReplicationChange {
-    /// The buckets that lose replicas, if they are several: an operator names only one bucket to stage a change. Such a plan
-    /// needs `force`. The buckets that only serve another bucket of the keyspace are left out.
+    /// The buckets that lose replicas, if there is more than one. Such a plan needs `force`, since the operator has
+    /// named only one bucket. Internal buckets are left out, except that of the scripts.
     pub fn shared_loss(&self) -> Option<Vec<&str>> {
         let names = self.buckets.iter().map(|bucket| bucket.name.as_str());
         let names = Vec::from_iter(

@@ -194,7 +194,7 @@ pub enum Expiry {
 }
 
 impl Expiry {
-    /// The expiry of a write in a bucket with this time to live, which is zero for none.
+    /// The `given` expiry of a write, or else the bucket's time to live `ttl_ms`, where zero means no expiry.
     pub fn or_ttl(given: Option<Self>, ttl_ms: u64) -> Self {
         given.unwrap_or(if ttl_ms == 0 { Self::Never } else { Self::After(ttl_ms) })
     }
@@ -352,7 +352,6 @@ impl ClientReply {
         }
     }
 
-    /// The reply to a get.
     pub fn into_got(self) -> Result<Got, DecodeError> {
         match self {
             Self::Got(got) => Ok(got),
@@ -360,7 +359,6 @@ impl ClientReply {
         }
     }
 
-    /// The reply to a put.
     pub fn into_put(self) -> Result<PutDone, DecodeError> {
         match self {
             Self::Put(done) => Ok(done),
@@ -368,7 +366,6 @@ impl ClientReply {
         }
     }
 
-    /// The reply to a delete.
     pub fn into_deleted(self) -> Result<Deleted, DecodeError> {
         match self {
             Self::Deleted(deleted) => Ok(deleted),

@@ -13,7 +13,7 @@ impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
-        // `RestoreBegin` creates buckets and users. The next three change a setting, as `JobsChange` does.
+        // `RestoreBegin` creates buckets and users. The kinds in the second arm change a setting, like `JobsChange`.
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
             RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
@@ -29,6 +29,7 @@ impl RequestError {
         }
     }
 
+    /// The general rule behind `can_end`: whether this error can end a request of this kind.
     fn ends(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
@@ -123,7 +124,7 @@ fn is_of_single_keys(error: &RequestError) -> bool {
         || matches!(error, SetFull { .. } | TooManySiblings { .. })
 }
 
-/// A snapshot of keys that keep changing is read by a transaction.
+/// The errors of a snapshot read beyond those of a get. Keys that keep changing are read by a transaction.
 fn is_of_snapshots(error: &RequestError) -> bool {
     use RequestError::{
         AnswerTooLarge, BadTransaction, ClockOff, DiskFull, NotLinearizable, NotStored, TransactionAborted,

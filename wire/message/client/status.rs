@@ -279,7 +279,7 @@ pub struct KeyspaceOwners {
 }
 
 impl RingDescription {
-    /// The preference list of each partition of a keyspace, and the most owners at the front of each list.
+    /// The preference list of each partition of a keyspace, and its n: the first n nodes of a list are the owners.
     pub fn preference_lists(&self, keyspace: Keyspace) -> (&[Vec<NodeId>], u8) {
         match self.keyspaces.iter().find(|described| described.keyspace == keyspace) {
             None => (&self.owners, keyspace.initial_n()),
