@@ -106,20 +106,20 @@ fn assert_found<Row: Send>(
     let chosen: Vec<_> = rows.enumerate().filter(|(at, (bug, _))| is_chosen(*at, *bug)).collect();
     let count = chosen.len();
     let (chosen, unnoticed) = (Mutex::new(chosen.into_iter()), Mutex::new(Vec::new()));
-    let next = || chosen.lock().unwrap().next();
+    let next = || chosen.lock().expect("no search panics with a lock").next();
     scope(|threads| {
         for _ in 0..available_parallelism().map_or(1, usize::from) {
             threads.spawn(|| {
                 while let Some((_, (bug, row))) = next() {
                     match search(bug, row) {
                         Some(found) => println!("{bug:?}: {found}"),
-                        None => unnoticed.lock().unwrap().push(bug),
+                        None => unnoticed.lock().expect("no search panics with a lock").push(bug),
                     }
                 }
             });
         }
     });
-    assert_eq!(unnoticed.into_inner().unwrap(), [], "nothing noticed these bugs");
+    assert_eq!(unnoticed.into_inner().expect("no search has panicked"), [], "nothing noticed these bugs");
     count
 }
 
@@ -130,7 +130,7 @@ fn is_chosen(row: usize, bug: PlantedBug) -> bool {
     }
     let Some(share) = variable("CARTWHEEL_SHARE") else { return true };
     let (share, shares) = share.split_once('/').expect("CARTWHEEL_SHARE is like 3/8");
-    let (share, shares): (usize, usize) = (share.parse().unwrap(), shares.parse().unwrap());
+    let (share, shares): (usize, usize) = (share.parse().expect("a number"), shares.parse().expect("a number"));
     row % shares == share % shares
 }
 
