@@ -234,6 +234,7 @@ impl Ring {
         &self.layout.state().epoch.metadata.users
     }
 
+    /// All buckets, in the order of their names.
     pub fn buckets(&self) -> impl Iterator<Item = &Arc<Bucket>> {
         self.buckets.values()
     }

@@ -136,7 +136,7 @@ impl CleanupJob<'_> {
         }
     }
 
-    /// Hands off the records that the owners' clocks don't cover, then drops the whole slice. `None` if records remain.
+    /// Hands off the records that the owners' clocks don't imply, then drops the whole slice. `None` if records remain.
     async fn drop_slice(
         self,
         slice: SliceId,

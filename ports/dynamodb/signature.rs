@@ -15,6 +15,7 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// How far the date of a signature may be from the cluster time.
 const SKEW_MAX_MS: u64 = 15 * 60 * 1000;
 
+/// The limit on the header `Authorization`, in bytes.
 const HEADER_LEN_MAX: usize = 2048;
 
 /// The fields of the header `Authorization`.

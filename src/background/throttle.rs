@@ -141,7 +141,7 @@ impl Throttle {
     }
 
     /// Updates the fixed cost after a probe. After any other step, shrinks the step size if the step took over twice
-    /// the fixed cost, and otherwise grows it.
+    /// the fixed cost and had over `RECORDS_MIN` records, and otherwise grows it.
     fn resize(&mut self, took: Duration, records: u64) {
         match (self.is_probe(), self.fixed) {
             (true, None) => self.fixed = Some(took),

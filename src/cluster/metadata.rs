@@ -15,8 +15,8 @@ use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::FeedTime;
 
-/// The least rise of the round floor. It exceeds the rounds used since the last rise, even if the clock is still
-/// behind.
+/// The least rise of the round floor. While the clock has not passed the old floor, this step lifts the new floor
+/// above the rounds used since the last rise.
 const ROUND_FLOOR_STEP_MS: u64 = 50;
 
 /// The action that is needed to create a bucket.

@@ -55,6 +55,7 @@ impl MemberList {
         self.members.get(&node)
     }
 
+    /// All entries, in the order of their ids.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
     }

@@ -232,7 +232,8 @@ impl Promises {
         !self.may_vote(slice) && ballot.round() >= self.round(slice) && self.counts_vote(slice, ballot)
     }
 
-    /// Notes that this node has set a fence. A recovery goes on to its exchanges; a transfer voids all earlier votes.
+    /// Notes that this node has set a fence. A recovery goes on to its exchanges; after a transfer's fence, earlier
+    /// votes count as copies.
     pub(crate) fn fenced(&mut self, purpose: FencePurpose, fenced: Fenced, now: Moment) {
         let slice = self.slice(fenced.slice);
         match purpose {

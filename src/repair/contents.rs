@@ -150,7 +150,7 @@ impl ContentsRead {
     }
 
     /// Classifies a local record: doubtful if the peer's clock covers one of its dots, implied if the local clock
-    /// covers all its writes, and otherwise just listed by its fingerprint.
+    /// covers all its writes and it has a version, and otherwise just listed by its fingerprint.
     fn add(&mut self, key: StoredKey, fingerprint: u64, record: &Bytes) {
         let record = Record::decode_unchecked(record).unwrap_or_default();
         if record.dots().any(|dot| self.theirs.covers(dot)) {
