@@ -98,14 +98,7 @@ impl Record {
 
     /// The format number with the flags that follow from the versions.
     fn format(&self) -> u8 {
-        let mut format = FORMAT;
-        if self.versions.iter().any(|version| version.extras.expires_ms > 0 || version.extras.unresolved.is_some()) {
-            format |= EXPIRES;
-        }
-        if self.register().is_some() {
-            format |= REGISTER;
-        }
-        format
+        self.versions.iter().fold(FORMAT, |format, version| format | flags_of(&version.extras))
     }
 
     fn write_fields(&self, fields: &mut FieldWriter) {
@@ -129,9 +122,10 @@ impl Record {
     /// Decodes a record; its values are slices of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, RecordError> {
         Self::check(bytes)?;
-        let record = Self::decode_unchecked(bytes)?;
+        let mut computed = FORMAT;
+        let record = Self::decode_body(bytes, &mut computed)?;
         // The checksum omits the flags, so only the body can show that they are corrupt.
-        let (stored, computed) = (bytes[0] & !VOTE, record.format());
+        let stored = bytes[0] & !VOTE;
         if stored != computed {
             return Err(RecordError::Flags { stored, computed });
         }
@@ -140,19 +134,24 @@ impl Record {
 
     /// Decodes a record whose checksum was verified before.
     pub(crate) fn decode_unchecked(bytes: &Bytes) -> Result<Self, RecordError> {
+        Self::decode_body(bytes, &mut 0)
+    }
+
+    /// Adds the flags that the versions need to `format`.
+    fn decode_body(bytes: &Bytes, format: &mut u8) -> Result<Self, RecordError> {
         let body = bytes.get(BODY_AT..).unwrap_or_default();
-        let record = Self::read_fields(FieldReader::new(body), bytes);
+        let record = Self::read_fields(FieldReader::new(body), bytes, format);
         record.map_err(|cause| cause.of(bytes))
     }
 
-    fn read_fields(mut fields: FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
+    fn read_fields(mut fields: FieldReader<'_>, bytes: &Bytes, format: &mut u8) -> Result<Self, Cause> {
         let mut record = Self::new();
         let has_feed_dot = fields.record_header()?;
         record.history = fields.history()?;
         let versions = fields.list()? as usize;
         record.versions.reserve_exact(versions.min(bytes.len() / VERSION_LEN_MIN));
         for _ in 0..versions {
-            let version = Version::read_fields(&mut fields, bytes)?;
+            let version = Version::read_fields(&mut fields, bytes, format)?;
             version.dots().for_each(|dot| record.history.insert(dot));
             record.versions.push(version);
         }
@@ -286,6 +285,12 @@ impl FieldReader<'_> {
 }
 
 /// Whether a format byte has a valid combination of flags: both bits of each, and `VOTE` only with `REGISTER`.
+#[inline]
+fn flags_of(extras: &Extras) -> u8 {
+    let expires = if extras.expires_ms > 0 || extras.unresolved.is_some() { EXPIRES } else { 0 };
+    if extras.register.is_some() { expires | REGISTER } else { expires }
+}
+
 fn is_flagged(format: u8) -> bool {
     [0, EXPIRES].contains(&(format & EXPIRES))
         && [FORMAT, FORMAT | REGISTER, FORMAT | REGISTER | VOTE].contains(&(format & !EXPIRES))
@@ -328,7 +333,7 @@ impl Version {
         }
     }
 
-    fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
+    fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes, format: &mut u8) -> Result<Self, Cause> {
         let count = fields.clone().list()?;
         fields.tuple(if count < FIELDS_WITH_EXTRAS { VERSION_FIELDS } else { count.min(FIELDS_OF_UNRESOLVED) })?;
         let tag = fields.number()?;
@@ -357,6 +362,7 @@ impl Version {
                 let intent = bytes.slice_ref(fields.bytes()?);
                 extras.unresolved = Some(Box::new(Unresolved { due_ms, intended_len, intent }));
             }
+            *format |= flags_of(&extras);
         }
         Ok(Self { dot, aliases, repeated, extras, request, stamp, value })
     }
