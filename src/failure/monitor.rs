@@ -284,14 +284,20 @@ impl Monitor {
     /// Counts a stall if this node's delay is an outlier for a majority of the peers that have reported theirs.
     fn judge_itself(&mut self, now: Moment) {
         let mut limits = Vec::new();
+        let mut sick_peers = 0;
         for (report, age) in self.peers.values().filter_map(|peer| peer.report(now)) {
             // A second slow node must not make the first one look normal.
             if report.sickness.is_some_and(Sickness::is_local) && !failpoints::is_planted(PlantedBug::JudgeOnlyByPeers)
             {
+                sick_peers += 1;
                 continue;
             }
             // The peer may have stalled too since its report, as on shared storage.
             limits.push(self.limit(Duration::from_millis(report.delay_ms.into())) + age);
+        }
+        // The few peers that are left may only be idle, while this node has taken over the work of the sick ones.
+        if sick_peers > limits.len() {
+            return;
         }
         limits.sort_unstable();
         let Some(&limit) = limits.get(limits.len() / 2) else {

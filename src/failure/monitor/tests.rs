@@ -376,3 +376,19 @@ fn a_new_link_stalls_before_its_baseline_is_known_if_two_peers_suspect_its_node(
     };
     assert_eq!([0, 1, 2].map(rank_after_100_ms), [Rank::Healthy, Rank::Healthy, Rank::Silent]);
 }
+
+#[test]
+fn a_slow_disk_is_no_outlier_while_most_peers_are_sick() {
+    let sickness_beside = |sick_peers: usize| {
+        let mut monitor = Monitor::new(id(0), Duration::from_millis(50));
+        monitor.set_members(&BTreeMap::from_iter((0..4).map(|index| (id(index), Some(IncarnationId(1))))));
+        let now = Moment::from_micros(100_000_000);
+        for peer in 1..4 {
+            let sickness = (peer <= sick_peers).then_some(Sickness::Disk);
+            monitor.on_probe(Probe { node: id(peer), delay_ms: 1, sickness, ..monitor.report(now) }, now);
+        }
+        monitor.tick(Delays { disk: Duration::from_millis(200), lag: Duration::ZERO }, now);
+        monitor.ranking(now).sickness
+    };
+    assert_eq!([sickness_beside(1), sickness_beside(2)], [Some(Sickness::Disk), None]);
+}
