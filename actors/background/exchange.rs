@@ -242,6 +242,7 @@ impl Exchanges<'_> {
     /// The slices that a job transfers to this node; `None` for a repair.
     pub(super) fn slices_to_transfer(self, kind: JobKind) -> Option<BTreeSet<SliceId>> {
         match kind {
+            // The slices that this node shares with itself are all the slices that it owns.
             JobKind::Rebuild => Some(self.0.ring().slices_of(self.0.node, self.0.node).into_iter().collect()),
             JobKind::Rebalance => Some(Rebalance::slices(&self.0.ring(), self.0.node)),
             _ => None,

@@ -194,8 +194,8 @@ impl CopyCheck {
         Ok(())
     }
 
-    /// For a store that was rolled back: fails if it is outdated by a row of the module's table. `current` is the
-    /// peer's generation.
+    /// Refuses a rolled-back store that is the only member of its layout, may be the only owner of registers, or is too
+    /// many generations behind `current`, the peer's generation. The module's table says why.
     fn check_rollback(
         &mut self,
         store: &StoreState,

@@ -163,7 +163,7 @@ impl Descent {
 
     /// Removes the leaves of the next step, at most `max`, from the end of the list.
     ///
-    /// The step reads whole subtrees of the greatest width that fits into `max`. If the limit would split the leaves of
+    /// The step reads whole subtrees of up to `width` leaves, the largest size that fits into `max`. If the limit would split the leaves of
     /// such a subtree, they all wait for the next step: otherwise both steps would read the subtree's records.
     fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
         let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));

@@ -229,7 +229,7 @@ impl Request<'_> {
     async fn fetch(&self, member: NodeId, cached: Option<LogPage>, read: &ChangesRead, skip: Skip) -> Fetched {
         let node = &self.watches.node;
         let monitor = &node.shards.monitor;
-        // A cached tail is skipped too: the get of a write that only this member has would wait for the member.
+        // Skip the member even if its log page is cached: reading a key that only it has would wait for it.
         if skip.applies_to(member, &monitor.ranking.read()) {
             return Fetched::Skipped;
         }
