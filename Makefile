@@ -26,7 +26,7 @@ SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
 # An eighth of the planted bugs, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
 
-.PHONY: help demo setup tools install release dist measure test test-units test-processes test-python test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
+.PHONY: help demo setup tools install release dist measure test test-units test-processes test-python test-idle test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -61,7 +61,7 @@ doc: setup ## build the documentation, with warnings denied
 
 test: setup ## run the tests that need no optimised build; faster where cargo-nextest is installed
 	cargo test $(TESTED) --no-run
-	@scripts/steps test-units+test-python test-processes
+	@scripts/steps test-units+test-python test-processes test-idle
 	@echo '`make check` adds the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
@@ -82,6 +82,10 @@ test-processes: setup ## run the tests in Rust of `make test` that start the pro
 test-python: setup ## run the tests in Python of `make test`: client, console, documents, ports
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test
+
+test-idle: setup ## run the test in Python of `make test` that needs an idle machine
+	cargo build $(TESTED) --bin cartwheel
+	@scripts/python test-idle
 
 test-core: ## run the unit tests of src/
 	cargo test -p cartwheel --lib

@@ -65,11 +65,6 @@ def test_a_number_has_one_bucket_and_outlasts_a_flush(cluster, connect):
 
 def test_the_commands_in_flight_during_a_flush_end_at_once_and_without_doubt(cluster, connect):
     cluster.create_bucket("flushed", "--linearizable", "--redis-database=23")
-    # On a busy machine a proposer may stall just before a flush, and the writes that fail over are rightly in doubt.
-    assert any(doubts_during_flushes(connect) == [] for _ in range(3))
-
-
-def doubts_during_flushes(connect):
     writers = [connect(number % 3 + 1, database=23) for number in range(24)]
     calls, stop = [[] for _ in writers], threading.Event()
 
@@ -95,9 +90,9 @@ def doubts_during_flushes(connect):
             stop.set()
         list(running)
     replies, seconds = zip(*(call for own in calls for call in own), strict=True)
+    assert [reply for reply in replies if isinstance(reply, Error) and reply.code == "INDOUBT"] == []
     # A command that waits for the old bucket takes its whole timeout of four seconds.
     assert max(seconds) < 3.5
-    return [reply for reply in replies if isinstance(reply, Error) and reply.code == "INDOUBT"]
 
 
 def test_no_command_or_subscription_stays_with_a_bucket_that_has_lost_its_number(node, dial):
