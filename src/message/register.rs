@@ -34,7 +34,7 @@ pub struct AcceptorItem {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AcceptorRequest {
-    /// Asks for a sign of life, which needs no disk.
+    /// Asks for a sign of life, which needs no disk. Only nodes of 1.1 send it.
     Probe,
     /// Begins a round of the acceptor's own node, at or above this round, in the slice of the key.
     Begin(Round),

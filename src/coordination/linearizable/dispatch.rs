@@ -214,7 +214,7 @@ impl<C> Proposer<'_, C> {
     }
 
     /// Proposes a request if this node is its key's proposer, and otherwise forwards it to the proposer. The request
-    /// waits during its backoff and while only suspected owners are left. It fails if no owner can propose.
+    /// waits during its backoff, and fails if no owner can propose.
     pub(super) fn dispatch(&mut self, mut request: Box<Request<C>>) {
         if !self.is_pending(&mut request) {
             return;
@@ -240,7 +240,6 @@ impl<C> Proposer<'_, C> {
                 self.forward(request, node, None);
             }
             Ok(Route::Relay(node)) => self.forward(request, node, Some(true)),
-            Ok(Route::Wait) => self.wait(request),
             Err(error) => self.reply(&mut request, Err(error)),
         }
     }
@@ -276,8 +275,6 @@ impl<C> Proposer<'_, C> {
             return;
         };
         self.machine.peers.give_forward(from, len, self.now);
-        let is_probe = false;
-        self.machine.linearizable.probes.replied(from, is_probe, self.now);
         // The request is gone if it has timed out, or has failed over to another proposer.
         let Some(mut request) = request else {
             return;

@@ -27,7 +27,6 @@ mod blocked;
 mod dispatch;
 mod poll;
 mod polling;
-mod probes;
 mod proposer;
 mod request;
 mod routing;

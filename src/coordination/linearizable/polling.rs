@@ -7,7 +7,6 @@
 //! - A *pull* is a quorum read by which a proposer fetches a key's newest record before it writes.
 //! - A *place* is an owner's index in the preference list. `Places` is a set: `and` intersects, and `or` unites.
 //! - A request to a peer holds flow-control *credits* until the reply.
-//! - A *probe* is a ping to a slow peer. A peer that does not answer the probe in time is *suspected* to be down.
 
 use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
@@ -56,7 +55,7 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Sends a poll's request to as many further owners as the poll needs, sick and suspected owners last. Returns the
+    /// Sends a poll's request to as many further owners as the poll needs, sick owners last. Returns the
     /// poll's decision, or `None` while the poll must wait for replies.
     fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
@@ -68,13 +67,9 @@ impl<C> Proposer<'_, C> {
         // Prepares and Accepts go to all owners. Reads and pulls go to just a quorum, until they become slow.
         let asks_all =
             matches!(request, AcceptorRequest::Prepare(_)) || request.as_accept().is_some() || age >= LATE_AFTER;
-        let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
         let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
         let ranking = &self.machine.peers.detector.ranking;
-        let mut healthy = responsive;
-        if !ranking.ranks.is_empty() {
-            healthy = responsive.and(poll.voters.places(|owner| ranking.is_healthy(owner)));
-        }
+        let healthy = poll.voters.places(|owner| ranking.is_healthy(owner));
         for place in unasked.and(healthy).iter().chain(unasked.without(healthy).iter()) {
             let likely_to_reply = poll.in_flight.and(healthy);
             let is_needed = !poll.is_enough(likely_to_reply);
@@ -82,9 +77,9 @@ impl<C> Proposer<'_, C> {
                 self.ask(id, poll, place, is_needed);
             }
         }
-        // A peer whose disk hangs still answers probes and is never suspected, so the wait needs a time limit too.
+        // A peer whose disk hangs keeps its link, so the wait needs a time limit.
         let is_overdue = age >= self.machine.options.silent_after;
-        let awaited = if is_overdue { Places::default() } else { poll.in_flight.and(responsive) };
+        let awaited = if is_overdue { Places::default() } else { poll.in_flight };
         let decision = poll.decision(awaited);
         // If only a sick owner could still outvote the others, a retry among the healthy owners is faster. The sick
         // owner does not count as down, since that could make a quorum of unrecovered stores.
@@ -141,7 +136,7 @@ impl<C> Proposer<'_, C> {
     /// Passes a reply of the local replica to the poll `id`.
     pub(in crate::coordination) fn on_local(&mut self, id: OperationId, reply: ReplicaReply) {
         match reply {
-            ReplicaReply::Acceptor(reply) => self.on_reply(self.machine.node, id, reply),
+            ReplicaReply::Acceptor(reply) => self.on_acceptor(self.machine.node, id, reply),
             ReplicaReply::Proposed(proposed) => {
                 self.update_poll(id, |this, poll, purpose| this.on_proposed(id, poll, purpose, *proposed))
             }
@@ -194,16 +189,9 @@ impl<C> Proposer<'_, C> {
         poll.request = Some(request);
     }
 
-    /// Handles a peer's reply to a poll or a probe. Any reply shows that the peer is alive.
-    pub(in crate::coordination) fn on_acceptor(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
-        let state = &mut self.machine.linearizable;
-        state.probes.replied(from, id == state.probe_id, self.now);
-        self.on_reply(from, id, reply);
-    }
-
     /// Counts the reply of the acceptor `from`, local or remote, towards the poll `id`. Ignores the reply unless the
     /// poll has a request in flight to that acceptor.
-    fn on_reply(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
+    pub(in crate::coordination) fn on_acceptor(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
         self.update_poll(id, |this, poll, purpose| {
             let Some(place) = poll.voters.place(from) else {
                 return;
@@ -252,10 +240,9 @@ impl<C> Proposer<'_, C> {
     /// `has_drained` says that the peer has shut down gracefully, and has replied to every write that it has applied.
     /// Otherwise a forwarded write may have been applied, and its retry must be deduplicated.
     pub(in crate::coordination) fn on_down(&mut self, node: NodeId, has_drained: bool) {
-        self.state().probes.link_down(node);
         let error = if node == self.machine.node { ReplicaError::Restarted } else { ReplicaError::Unreachable };
         for id in self.state().tasks.ids_where(|_any_task| true) {
-            self.on_reply(node, id, AcceptorReply::Failed(error.clone()));
+            self.on_acceptor(node, id, AcceptorReply::Failed(error.clone()));
         }
         for id in self.state().tasks.ids_where(|task| matches!(task, Task::Forward { to, .. } if *to == node)) {
             if let Some(Task::Forward { request: Some(mut request), .. }) = self.state().tasks.remove(id) {
@@ -267,9 +254,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Runs on a timer: times out requests, probes slow peers, and dispatches the waiting requests again.
+    /// Runs on a timer: times out requests, has slow peers probed, and dispatches the waiting requests again.
     pub(in crate::coordination) fn sweep(&mut self) {
-        self.machine.linearizable.probes.tick(self.now, &self.machine.peers.detector.ranking);
         if self.state().operations() == 0 {
             return;
         }
@@ -282,12 +268,13 @@ impl<C> Proposer<'_, C> {
         let now = self.now;
         let ranking = &self.machine.peers.detector.ranking;
         let is_slow = |task: &Task<C>| match task {
-            Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= LATE_AFTER,
-            // A request that was forwarded to this node may have been late at its sender already.
+            Task::Poll(poll, Some(_undecided)) => now.since(poll.began) >= LATE_AFTER,
             Task::Forward { to, sent, request: Some(request), .. } => {
-                now.since(*sent) >= LATE_AFTER || request.forwarded_by.is_some() && !ranking.is_healthy(*to)
+                // A request that was forwarded to this node may have been late at its sender already.
+                let is_second_hop_to_unhealthy = request.forwarded_by.is_some() && !ranking.is_healthy(*to);
+                is_second_hop_to_unhealthy || now.since(*sent) >= LATE_AFTER
             }
-            Task::Forward { request: None, .. } => false,
+            Task::Poll(_, None) | Task::Forward { request: None, .. } => false,
         };
         for id in self.machine.linearizable.tasks.ids_where(is_slow) {
             // The task is a poll or a forwarded request, so only one of these two calls has an effect.
@@ -300,11 +287,11 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Probes the owners for which a slow poll waits, and gives the poll up if nobody needs its result. A local replica
-    /// that stays silent for too long counts as failed.
+    /// Has the monitor probe the owners for which a slow poll waits, and abandons the poll if nobody needs its result.
+    /// A local replica that stays silent for too long counts as failed.
     fn sweep_poll(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>) {
         for place in poll.in_flight.iter() {
-            self.probe(poll.voters.node(place), &poll.target);
+            self.machine.peers.detector.watch(poll.voters.node(place), Concern::Late);
         }
         let Some(undecided) = purpose else {
             return;
@@ -338,23 +325,23 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Probes the proposer of a slow forwarded request, and fails over if that proposer is suspected or sick.
+    /// Has the monitor probe the proposer of a slow forwarded request, and fails over if that proposer is not healthy.
     fn sweep_forward(&mut self, id: OperationId) {
         let Some(Task::Forward { to, len, sent, mut request }) =
             self.state().tasks.lend(id, |task| matches!(task, Task::Forward { .. }))
         else {
             return;
         };
-        // Only the request is given up. The task stays, so that a late reply still returns the flow-control credits.
-        let mut given_up = None;
+        // Only the request is abandoned. The task stays, so that a late reply still returns the flow-control credits.
+        let mut abandoned = None;
         if let Some(forwarded) = &mut request {
-            self.probe(to, &forwarded.target);
-            if !self.is_pending(forwarded) || self.state().probes.is_suspected(to) || self.is_replaced(to, forwarded) {
-                given_up = request.take();
+            self.machine.peers.detector.watch(to, Concern::Late);
+            if !self.is_pending(forwarded) || self.is_replaced(to, forwarded) {
+                abandoned = request.take();
             }
         }
         self.state().tasks.give_back(id, Task::Forward { to, len, sent, request });
-        if let Some(mut request) = given_up {
+        if let Some(mut request) = abandoned {
             request.mark_in_doubt();
             self.dispatch(request);
         }
@@ -372,14 +359,5 @@ impl<C> Proposer<'_, C> {
             return false;
         }
         self.machine.healthy_route(request, &voters, self.now).is_some()
-    }
-
-    /// Sends a probe if one is due. A probe takes no flow-control credit, since a peer has at most one in flight.
-    fn probe(&mut self, peer: NodeId, target: &Target) {
-        self.machine.peers.detector.watch(peer, Concern::Late);
-        if self.machine.peers.is_linked(peer) && self.machine.linearizable.probes.start_if_due(peer, self.now) {
-            let stage = Stage::of(self.machine.ring.layout().view());
-            self.send(peer, self.machine.linearizable.probe_id, target, stage, AcceptorRequest::Probe);
-        }
     }
 }

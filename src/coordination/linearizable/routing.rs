@@ -4,9 +4,9 @@
 //! in which the owners of remote zones come last.
 //! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
 //!
-//! The *voters* are the key's owners, and a *place* is an index in the preference list. An owner is *suspected* while
-//! it leaves a ping unanswered. To prevent loops, a request is relayed at most once, and after any other step down the
-//! preference list, it moves up again only to the successor of a sick sender.
+//! The *voters* are the key's owners, and a *place* is an index in the preference list. To prevent loops, a request is
+//! relayed at most once, and after any other step down the preference list, it moves up again only to the successor of
+//! a sick sender.
 
 use super::request::Request;
 use crate::coordination::machine::Coordinator;
@@ -25,8 +25,6 @@ pub(super) enum Route {
     Forward(NodeId),
     /// This owner passes the request to a proposer that this node can't reach.
     Relay(NodeId),
-    /// Only suspected owners are left.
-    Wait,
 }
 
 impl<C> Coordinator<C> {
@@ -65,7 +63,7 @@ impl<C> Coordinator<C> {
                 if let Some(relay) = self.relay_to(owner, request, voters) {
                     return Some(Route::Relay(relay));
                 }
-            } else if !self.is_ruled_out_by_sender(request, voters, place, now) {
+            } else if !self.is_ruled_out_by_sender(request, voters, place) {
                 return Some(Route::Forward(owner));
             }
         }
@@ -76,7 +74,7 @@ impl<C> Coordinator<C> {
         let ranking = &self.peers.detector.ranking;
         // A sick node's own stalls make its links slow. It must still forward, or it would preempt its successor.
         let worst = if ranking.sickness.is_some() { Rank::SlowLink } else { Rank::Healthy };
-        self.peers.is_linked(peer) && ranking.rank(peer) <= worst && !self.linearizable.probes.is_suspected(peer)
+        self.peers.is_linked(peer) && ranking.rank(peer) <= worst
     }
 
     /// An owner that has reported a good link to `proposer`. Proposing here instead would preempt a healthy proposer.
@@ -114,7 +112,6 @@ impl<C> Coordinator<C> {
         }
         let linked = voters.places(|owner| owner == *node || peers.is_linked(owner));
         let mut refusal = request.refusals.last().map(|(_, error)| error);
-        let mut has_suspected_owner = false;
         for place in voters.proposers.and(linked).iter() {
             let owner = voters.node(place);
             if owner == *node {
@@ -126,16 +123,13 @@ impl<C> Coordinator<C> {
                 } else if voters.is_quorum(linked) {
                     return Ok(Route::Propose);
                 }
-            } else if linearizable.probes.is_suspected(owner) {
-                has_suspected_owner = true;
-            } else if !request.was_refused_by(owner) && !self.is_ruled_out_by_sender(request, voters, place, now) {
+            } else if !request.was_refused_by(owner) && !self.is_ruled_out_by_sender(request, voters, place) {
                 return Ok(Route::Forward(owner));
             }
         }
         match refusal {
             // No other owner can take the request, so propose despite the full disk: the request may need no space.
             Some(RequestError::DiskFull { .. }) if may_propose => Ok(Route::Propose),
-            _ if has_suspected_owner => Ok(Route::Wait),
             Some(error) => Err(error.clone()),
             None => Err(RequestError::OwnersDown {
                 required: voters.required,
@@ -149,7 +143,7 @@ impl<C> Coordinator<C> {
     ///
     /// Senders try the owners in the order of the preference list, so the sender has already skipped those that come
     /// before this node. Forwarding the request back to one of them could form a loop.
-    fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize, now: Moment) -> bool {
+    fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize) -> bool {
         let Some(sender) = request.forwarded_by else {
             return false;
         };
@@ -171,8 +165,8 @@ impl<C> Coordinator<C> {
             return !is_successor_of_sick_sender;
         }
         // The sender may have skipped the owner only because the link between those two is bad. Allow the owner if it
-        // is healthy for this node, or has just replied to this node.
-        !is_healthy && !self.linearizable.probes.has_just_replied(owner, now)
+        // is healthy for this node.
+        !is_healthy
     }
 }
 

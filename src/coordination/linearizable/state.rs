@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::poll::Poll;
-use super::probes::Probes;
 use super::request::Request;
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
@@ -36,9 +35,8 @@ pub(in crate::coordination) struct Linearizable<C> {
     /// The requests that wait until the intent of their key is resolved.
     pub(super) blocked: BTreeMap<StoredKey, Blocked<C>>,
     pub(super) rounds: BTreeMap<SliceId, OwnRound>,
-    pub(super) probes: Probes,
-    /// The operation id that all probes share. No task has this id.
-    pub(super) probe_id: OperationId,
+    /// The `start` of the operation ids of all tasks.
+    start: u32,
     /// The number of requests whose clients still wait for a reply.
     pub(super) requests: usize,
     /// The last reading of the wall clock, and when the reading was taken.
@@ -59,8 +57,7 @@ impl<C> Linearizable<C> {
             waiting: BTreeMap::new(),
             blocked: BTreeMap::new(),
             rounds: BTreeMap::new(),
-            probes: Probes::default(),
-            probe_id: OperationId { shard: shard.0, start, slot: u32::MAX, reuses: 0 },
+            start,
             requests: 0,
             wall: WallTime::default(),
             wall_read_at: Moment::default(),
@@ -68,9 +65,9 @@ impl<C> Linearizable<C> {
         }
     }
 
-    /// Whether an operation id belongs to a task or a probe of this proposer. All these ids have the same `start`.
+    /// Whether an operation id belongs to a task of this proposer.
     pub(in crate::coordination) fn owns(&self, id: OperationId) -> bool {
-        id.start == self.probe_id.start
+        id.start == self.start
     }
 
     /// A measure of the work in progress, which is zero only if no client waits and no task is left.
