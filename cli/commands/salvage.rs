@@ -24,7 +24,7 @@ use serde::Serialize;
 
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
-use crate::node::sources::{self, Sources};
+use crate::node::sources::Sources;
 use crate::node::{self, NodeStore, Purpose};
 use crate::output::{self, Format};
 use crate::policy::policy;
@@ -65,7 +65,8 @@ pub struct Salvage {
 
 impl Salvage {
     pub fn run(self, target: &Target, format: Option<Format>, extensions: &[Extension]) -> Result<(), Failure> {
-        let (config, memory, _) = node::load(self.sources()?, extensions, node::Asking::Once)?;
+        let (config, memory, _) =
+            node::load(Sources::of_stopped_node(&self.config, self.data.as_deref())?, extensions, node::Asking::Once)?;
         let store = LostStore::open(&config, memory, self.accept_lost_writes)?;
         let ((buckets, deleted), mut report) = (store.buckets()?, Report::new(format));
         connection::block_on(async {
@@ -79,16 +80,6 @@ impl Salvage {
             }
             report.finish()
         })
-    }
-
-    fn sources(&self) -> Result<Sources, Failure> {
-        let mut sources = Sources::default();
-        sources.file(&self.config)?;
-        sources.environment(sources::variables())?;
-        if let Some(data) = &self.data {
-            sources.setting("--data", "node.data_dir", data)?;
-        }
-        Ok(sources)
     }
 
     async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {

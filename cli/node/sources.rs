@@ -81,6 +81,17 @@ impl ConfigurationError {
 }
 
 impl Sources {
+    /// The layers of a stopped node: its configuration file, the environment, and the flag `--data`.
+    pub fn of_stopped_node(config: &Path, data: Option<&str>) -> Result<Self, ConfigurationError> {
+        let mut sources = Self::default();
+        sources.file(config)?;
+        sources.environment(variables())?;
+        if let Some(data) = data {
+            sources.setting("--data", "node.data_dir", data)?;
+        }
+        Ok(sources)
+    }
+
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigurationError> {
         let text = std::fs::read_to_string(path).map_err(|cause| {
             let path = path.to_owned();

@@ -38,7 +38,7 @@ macro_rules! request_options {
                 #[doc = $doc]
                 #[doc = ""]
                 #[doc = "Overrides the bucket's number for this request."]
-                    pub fn $number(mut self, $number: u8) -> Self {
+                pub fn $number(mut self, $number: u8) -> Self {
                     self.options.$number = $number;
                     self
                 }
@@ -122,6 +122,74 @@ macro_rules! exact_conditions {
     };
 }
 
+/// Implements the attributes that are stored with a value.
+macro_rules! attribute_options {
+    ($builder:ident) => {
+        impl $builder {
+            /// Sets the media type stored with the value.
+            pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
+                self.attributes.content_type = content_type.into();
+                self
+            }
+
+            /// Adds a metadata entry stored with the value.
+            pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+                self.attributes.metadata.push((name.into(), value.into()));
+                self
+            }
+        }
+    };
+}
+
+/// Implements the range and the pages of a read in key order. The text names the kind of key.
+macro_rules! range_options {
+    ($builder:ident: $key:literal) => {
+        impl $builder {
+            #[doc = concat!("Reads only the ", $key, "s that begin with a prefix.")]
+            pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
+                self.message.prefix = Bytes::copy_from_slice(prefix.as_ref());
+                self
+            }
+
+            #[doc = concat!("Sets the least ", $key, " of the range.")]
+            pub fn start(mut self, start: impl AsRef<[u8]>) -> Self {
+                self.message.start = Bytes::copy_from_slice(start.as_ref());
+                self
+            }
+
+            #[doc = concat!("Sets the ", $key, " before which the range ends.")]
+            pub fn end(mut self, end: impl AsRef<[u8]>) -> Self {
+                self.message.end = Bytes::copy_from_slice(end.as_ref());
+                self
+            }
+
+            #[doc = concat!("Begins with the greatest ", $key, " of the range.")]
+            pub fn reverse(mut self) -> Self {
+                self.message.reverse = true;
+                self
+            }
+
+            /// Sets the cursor to start from, which is the `next` field of an earlier page of the same range.
+            pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
+                self.message.cursor = cursor.into();
+                self
+            }
+
+            /// Sets the most entries of a page, from 1 to 1000, which is the default.
+            pub fn limit(mut self, limit: u32) -> Self {
+                self.message.limit = limit;
+                self
+            }
+
+            /// Sets the timeout of each page.
+            pub fn timeout(mut self, timeout: Duration) -> Self {
+                self.timeout = Some(timeout);
+                self
+            }
+        }
+    };
+}
+
 pub(crate) fn after(ttl: Duration) -> Expiry {
     Expiry::After(millis(ttl))
 }
@@ -148,4 +216,7 @@ macro_rules! awaited {
     };
 }
 
-pub(crate) use {awaited, exact_conditions, expiry_options, read_options, request_options, write_options};
+pub(crate) use {
+    attribute_options, awaited, exact_conditions, expiry_options, range_options, read_options, request_options,
+    write_options,
+};

@@ -9,7 +9,7 @@ use cartwheel_wire::version::{Attributes, RequestId};
 use crate::error::Error;
 use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
-use crate::options::{awaited, exact_conditions, expiry_options, write_options};
+use crate::options::{attribute_options, awaited, exact_conditions, expiry_options, write_options};
 use crate::shared::Target;
 
 /// A put request. Await it, or call [`send`](Self::send).
@@ -37,6 +37,7 @@ pub struct Put {
 
 write_options!(Put);
 exact_conditions!(Put);
+attribute_options!(Put);
 expiry_options!(Put: "the value");
 awaited!(Put => Result<Written, Error>);
 
@@ -79,18 +80,6 @@ impl Put {
     /// Sets the context of the values to replace, from an earlier read or write.
     pub fn context(mut self, context: impl Into<Context>) -> Self {
         self.context = context.into();
-        self
-    }
-
-    /// Sets the media type stored with the value.
-    pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
-        self.attributes.content_type = content_type.into();
-        self
-    }
-
-    /// Adds a metadata entry stored with the value.
-    pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.attributes.metadata.push((name.into(), value.into()));
         self
     }
 

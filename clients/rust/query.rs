@@ -12,6 +12,7 @@ use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::object::Object;
+use crate::options::range_options;
 use crate::shared::Target;
 
 /// A paged read of one partition key, in the byte order of the sort keys. A sort key must meet prefix, start and end
@@ -72,49 +73,9 @@ impl Bucket {
     }
 }
 
+range_options!(Query: "sort key");
+
 impl Query {
-    /// Reads only the sort keys that begin with a prefix.
-    pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
-        self.message.prefix = Bytes::copy_from_slice(prefix.as_ref());
-        self
-    }
-
-    /// Sets the least sort key of the range.
-    pub fn start(mut self, start: impl AsRef<[u8]>) -> Self {
-        self.message.start = Bytes::copy_from_slice(start.as_ref());
-        self
-    }
-
-    /// Sets the sort key before which the range ends.
-    pub fn end(mut self, end: impl AsRef<[u8]>) -> Self {
-        self.message.end = Bytes::copy_from_slice(end.as_ref());
-        self
-    }
-
-    /// Begins with the greatest sort key of the range.
-    pub fn reverse(mut self) -> Self {
-        self.message.reverse = true;
-        self
-    }
-
-    /// Sets the cursor to start from, which is the `next` field of an earlier page of the same query.
-    pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
-        self.message.cursor = cursor.into();
-        self
-    }
-
-    /// Sets the number of items per page, from 1 to 1000, which is the default.
-    pub fn limit(mut self, limit: u32) -> Self {
-        self.message.limit = limit;
-        self
-    }
-
-    /// Sets the timeout of each page.
-    pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
-        self
-    }
-
     /// Reads one page.
     pub async fn page(&self) -> Result<QueryPage, Error> {
         let (exchange, time) = (self.target.exchange(), self.target.time(self.timeout));

@@ -9,7 +9,7 @@ use cartwheel_wire::version::Attributes;
 use crate::error::Error;
 use crate::key_call::KeyCall;
 use crate::object::{Conflict, Written};
-use crate::options::{awaited, expiry_options, write_options};
+use crate::options::{attribute_options, awaited, expiry_options, write_options};
 use crate::put::boxed;
 use crate::shared::Target;
 
@@ -30,6 +30,7 @@ pub struct Replace {
 }
 
 write_options!(Replace);
+attribute_options!(Replace);
 expiry_options!(Replace: "the value");
 awaited!(Replace => Result<Written, Error>);
 
@@ -37,18 +38,6 @@ impl Replace {
     pub(crate) fn new(target: Target, key: Bytes, value: Bytes) -> Self {
         let options = QuorumOptions { notfound_ok: true, ..QuorumOptions::default() };
         Self { target, key, value, attributes: Attributes::default(), expiry: None, options, timeout: None }
-    }
-
-    /// Sets the media type stored with the value.
-    pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
-        self.attributes.content_type = content_type.into();
-        self
-    }
-
-    /// Adds a metadata entry stored with the value.
-    pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.attributes.metadata.push((name.into(), value.into()));
-        self
     }
 
     /// Sends the overwrite, like `.await` but without its allocation.

@@ -12,6 +12,7 @@ use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
 use crate::batch::GetBatch;
 use crate::error::Error;
 use crate::object::Object;
+use crate::options::range_options;
 use crate::shared::Target;
 
 /// The most keys whose values are read at once. It bounds the memory of a scan of large values.
@@ -62,6 +63,8 @@ impl ScanPage {
     }
 }
 
+range_options!(Scan: "key");
+
 impl Scan {
     pub(crate) fn new(target: Target) -> Self {
         let message =
@@ -69,51 +72,9 @@ impl Scan {
         Self { target, message, timeout: None }
     }
 
-    /// Lists only the keys that begin with a prefix.
-    pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
-        self.message.prefix = Bytes::copy_from_slice(prefix.as_ref());
-        self
-    }
-
-    /// Sets the least key of the range.
-    pub fn start(mut self, start: impl AsRef<[u8]>) -> Self {
-        self.message.start = Bytes::copy_from_slice(start.as_ref());
-        self
-    }
-
-    /// Sets the key before which the range ends.
-    pub fn end(mut self, end: impl AsRef<[u8]>) -> Self {
-        self.message.end = Bytes::copy_from_slice(end.as_ref());
-        self
-    }
-
     /// Groups the keys that contain the delimiter after the prefix: each group is one of [`ScanPage::prefixes`].
     pub fn delimiter(mut self, delimiter: impl AsRef<[u8]>) -> Self {
         self.message.delimiter = Bytes::copy_from_slice(delimiter.as_ref());
-        self
-    }
-
-    /// Begins with the greatest key of the range.
-    pub fn reverse(mut self) -> Self {
-        self.message.reverse = true;
-        self
-    }
-
-    /// Sets the cursor to start from, which is the `next` field of an earlier page of the same scan.
-    pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
-        self.message.cursor = cursor.into();
-        self
-    }
-
-    /// Sets the maximum number of keys and common prefixes per page.
-    pub fn limit(mut self, limit: u32) -> Self {
-        self.message.limit = limit;
-        self
-    }
-
-    /// Sets the timeout of each page.
-    pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
         self
     }
 

@@ -13,7 +13,7 @@ use crate::bucket::Bucket;
 use crate::client::Client;
 use crate::error::Error;
 use crate::object::Object;
-use crate::options::{at, awaited, expiry_options};
+use crate::options::{at, attribute_options, awaited, expiry_options};
 use crate::put::boxed;
 use crate::time_limit::TimeLimit;
 
@@ -32,6 +32,7 @@ pub struct Item {
     expiry: Option<Expiry>,
 }
 
+attribute_options!(Item);
 expiry_options!(Item: "the value, or of a new counter");
 
 /// A transaction, from [`Client::transact`]. Await it, or call [`send`](Self::send).
@@ -107,18 +108,6 @@ impl Item {
     /// Requires the key to have this value.
     pub fn if_value(mut self, value: impl Into<Bytes>) -> Self {
         self.condition = Some(ItemCondition::Value(value.into()));
-        self
-    }
-
-    /// Sets the media type of the value of a [`put`](Self::put).
-    pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
-        self.attributes.content_type = content_type.into();
-        self
-    }
-
-    /// Adds a metadata entry to the value of a [`put`](Self::put).
-    pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.attributes.metadata.push((name.into(), value.into()));
         self
     }
 

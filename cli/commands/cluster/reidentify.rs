@@ -9,7 +9,7 @@ use clap::{Args, ValueHint};
 use serde_json::json;
 
 use crate::error::failure::Failure;
-use crate::node::sources::{self, Sources};
+use crate::node::sources::Sources;
 use crate::node::{FirstContact, ServeError, version_mark};
 use crate::output::{self, Format};
 
@@ -31,7 +31,7 @@ pub struct Reidentify {
 impl Reidentify {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
         // The settings that a seed has sent are the original's, so they do not complete this configuration.
-        let config = self.sources()?.load()?;
+        let config = Sources::of_stopped_node(&self.config, self.data.as_deref())?.load()?;
         let path = Path::new(&config.node.data_dir);
         version_mark::check(path).map_err(ServeError::from)?;
         let store = OfflineStore::open(path).map_err(ServeError::from)?;
@@ -45,15 +45,5 @@ impl Reidentify {
         let cluster = config.cluster.id.to_string();
         let report = json!({ "data_dir": path, "cluster": cluster });
         Ok(output::show(format, &report, |_| format!("{} now belongs to cluster {cluster}.", path.display()))?)
-    }
-
-    fn sources(&self) -> Result<Sources, Failure> {
-        let mut sources = Sources::default();
-        sources.file(&self.config)?;
-        sources.environment(sources::variables())?;
-        if let Some(data) = &self.data {
-            sources.setting("--data", "node.data_dir", data)?;
-        }
-        Ok(sources)
     }
 }

@@ -11,7 +11,7 @@ use super::Item;
 use crate::attempts::Effect;
 use crate::error::Error;
 use crate::object::{Context, Written};
-use crate::options::{awaited, write_options};
+use crate::options::{attribute_options, awaited, write_options};
 use crate::put::boxed;
 use crate::restamping::Stamped;
 use crate::shared::Target;
@@ -47,6 +47,8 @@ pub struct PutItem {
     pub expiry: Option<Expiry>,
 }
 
+attribute_options!(PutItem);
+
 impl PutItem {
     /// Creates a put that replaces nothing.
     pub fn new(key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Self {
@@ -57,13 +59,6 @@ impl PutItem {
     #[must_use]
     pub fn context(mut self, context: impl Into<Context>) -> Self {
         self.context = context.into();
-        self
-    }
-
-    /// Sets the media type stored with the value.
-    #[must_use]
-    pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
-        self.attributes.content_type = content_type.into();
         self
     }
 
