@@ -30,11 +30,11 @@ pub enum Idempotency {
 
 /// How a sender departs from the rule for one error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exception {
-    None,
-    Never,
+pub enum RetryOverride {
+    UseDefault,
+    NeverRetry,
     /// Retry although the error is not retryable.
-    Always,
+    AlwaysRetry,
     /// Retry, but only for this time after the first attempt.
     Within(Duration),
     /// No retry, and the error proves that no earlier attempt was applied.
@@ -42,7 +42,7 @@ pub enum Exception {
 }
 
 /// How to treat one failed attempt.
-pub type RetryRule = (Idempotency, Exception);
+pub type RetryRule = (Idempotency, RetryOverride);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
@@ -106,7 +106,7 @@ impl<T> Retries<T> {
             };
             let (idempotency, exception) = rule(index, error);
             let time_limit = match exception {
-                Exception::Within(limit) => limit.min(self.policy.time_limit),
+                RetryOverride::Within(limit) => limit.min(self.policy.time_limit),
                 _ => self.policy.time_limit,
             };
             if elapsed + backoff < time_limit
@@ -114,7 +114,7 @@ impl<T> Retries<T> {
             {
                 self.due.push(Attempt { index, kind });
             } else if kind == AttemptKind::RetryInDoubt
-                && exception != Exception::Definite
+                && exception != RetryOverride::Definite
                 && !error.is_definite()
                 && !error.is_ambiguous()
             {
@@ -137,13 +137,13 @@ fn next_attempt(
     failed: AttemptKind,
     error: &RequestError,
     idempotency: Idempotency,
-    exception: Exception,
+    exception: RetryOverride,
 ) -> Option<AttemptKind> {
     let has_wrong_timestamp = matches!(error, RequestError::WrongStamp { .. });
     let is_retried = match exception {
-        Exception::None => error.is_retryable() || has_wrong_timestamp,
-        Exception::Always | Exception::Within(_) => true,
-        Exception::Never | Exception::Definite => false,
+        RetryOverride::UseDefault => error.is_retryable() || has_wrong_timestamp,
+        RetryOverride::AlwaysRetry | RetryOverride::Within(_) => true,
+        RetryOverride::NeverRetry | RetryOverride::Definite => false,
     };
     let is_in_doubt =
         failed == AttemptKind::RetryInDoubt || error.is_ambiguous() && idempotency != Idempotency::Idempotent;
@@ -185,15 +185,18 @@ mod tests {
 
     #[test]
     fn an_ambiguous_error_ends_only_a_write_that_is_not_deduplicated() {
-        assert_eq!(run((Idempotent, Exception::None), [TIMED_OUT]), (vec![First, Retry], Ok(())));
-        assert_eq!(run((Deduplicated, Exception::None), [TIMED_OUT]), (vec![First, RetryInDoubt], Ok(())));
-        assert_eq!(run((AtMostOnce, Exception::Always), [TIMED_OUT]), (vec![First], Err(TIMED_OUT)));
-        assert_eq!(run((AtMostOnce, Exception::None), [RequestError::overloaded()]), (vec![First, Retry], Ok(())));
+        assert_eq!(run((Idempotent, RetryOverride::UseDefault), [TIMED_OUT]), (vec![First, Retry], Ok(())));
+        assert_eq!(run((Deduplicated, RetryOverride::UseDefault), [TIMED_OUT]), (vec![First, RetryInDoubt], Ok(())));
+        assert_eq!(run((AtMostOnce, RetryOverride::AlwaysRetry), [TIMED_OUT]), (vec![First], Err(TIMED_OUT)));
+        assert_eq!(
+            run((AtMostOnce, RetryOverride::UseDefault), [RequestError::overloaded()]),
+            (vec![First, Retry], Ok(()))
+        );
     }
 
     #[test]
     fn a_write_gets_a_new_timestamp_only_while_no_attempt_may_have_been_applied() {
-        let rule = (Deduplicated, Exception::None);
+        let rule = (Deduplicated, RetryOverride::UseDefault);
         assert_eq!(run(rule, [WRONG_STAMP]).0, [First, RetryWithNewTimestamp]);
         let (kinds, outcome) = run(rule, [TIMED_OUT, RequestError::overloaded(), WRONG_STAMP]);
         assert_eq!(kinds, [First, RetryInDoubt, RetryInDoubt]);
@@ -202,13 +205,13 @@ mod tests {
 
     #[test]
     fn only_a_definite_error_ends_the_doubt_about_an_earlier_attempt() {
-        let rule = (Deduplicated, Exception::None);
+        let rule = (Deduplicated, RetryOverride::UseDefault);
         assert_eq!(run(rule, [TIMED_OUT, RequestError::NotAnInteger]).1, Err(RequestError::NotAnInteger));
         assert!(run(rule, [TIMED_OUT, RequestError::ContextRequired]).1.unwrap_err().is_ambiguous());
         let mut retries = Retries::<()>::new(POLICY, 1);
         retries.advance(vec![Err(TIMED_OUT)], Duration::ZERO, |_, _| rule);
         retries.advance(vec![Err(RequestError::ContextRequired)], Duration::ZERO, |_, _| {
-            (Deduplicated, Exception::Definite)
+            (Deduplicated, RetryOverride::Definite)
         });
         assert_eq!(retries.into_outcomes(), [Err(RequestError::ContextRequired)]);
     }
@@ -217,13 +220,17 @@ mod tests {
     fn the_backoff_doubles_up_to_its_maximum_and_no_retry_begins_after_the_time_limit() {
         let attempts = |exception| run((Idempotent, exception), std::iter::repeat(TIMED_OUT)).0.len();
         // After 0, 4, 12, 28 and 48 ms, and then every 20 ms.
-        assert_eq!([attempts(Exception::Within(Duration::from_millis(50))), attempts(Exception::None)], [5, 52]);
-        assert_eq!([attempts(Exception::Never), attempts(Exception::Within(Duration::MAX))], [1, 52]);
+        assert_eq!(
+            [attempts(RetryOverride::Within(Duration::from_millis(50))), attempts(RetryOverride::UseDefault)],
+            [5, 52]
+        );
+        assert_eq!([attempts(RetryOverride::NeverRetry), attempts(RetryOverride::Within(Duration::MAX))], [1, 52]);
     }
 
     #[test]
     fn a_batch_retries_only_its_failed_requests_and_keeps_their_order() {
-        let (mut retries, rule) = (Retries::new(POLICY, 3), |_, _: &RequestError| (Idempotent, Exception::None));
+        let (mut retries, rule) =
+            (Retries::new(POLICY, 3), |_, _: &RequestError| (Idempotent, RetryOverride::UseDefault));
         retries.advance(vec![Err(RequestError::ContextRequired), Ok(1), Err(TIMED_OUT)], Duration::ZERO, rule);
         assert_eq!(retries.due(), [Attempt { index: 2, kind: Retry }]);
         assert_eq!(retries.advance(vec![Ok(2)], Duration::ZERO, rule), None);

@@ -12,7 +12,7 @@ use cartwheel::message::client::{
     ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, Operation, Part, Put, PutDone, QuorumOptions,
     RequestError, Sibling, Store,
 };
-use cartwheel::retries::{Exception, Idempotency, RetryPolicy};
+use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy};
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
@@ -254,8 +254,8 @@ impl<'a> KeyCall<'a> {
         // meanwhile, so only that client may have it stamped again.
         let may_stamp_again = self.time.is_none() && self.has_left.is_none();
         let rule = |error: &RequestError| match error {
-            RequestError::WrongStamp { .. } if may_stamp_again => (Idempotency::AtMostOnce, Exception::None),
-            _ => (Idempotency::AtMostOnce, Exception::Never),
+            RequestError::WrongStamp { .. } if may_stamp_again => (Idempotency::AtMostOnce, RetryOverride::UseDefault),
+            _ => (Idempotency::AtMostOnce, RetryOverride::NeverRetry),
         };
         // The backoffs don't count towards `remaining`, so they get only a part of it.
         let policy = RetryPolicy { time_limit: self.remaining / 2, backoff_max: BACKOFF_MAX };

@@ -107,11 +107,11 @@ impl ShardDispatcher {
 
     /// Reads the root hashes and clocks of slices, shard by shard.
     pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
-        let read = |AtReplica { machine, .. }: AtReplica<'_>, slices: Vec<SliceId>| {
-            let read = |slice| (slice, machine.sums(&[TreeNode::root(slice)]).pop().flatten(), machine.clock(slice));
-            SlicesRead { origin: machine.origin(), slices: slices.into_iter().map(read).collect() }
+        let read_shard = |AtReplica { machine, .. }: AtReplica<'_>, slices: Vec<SliceId>| {
+            let root = |slice| (slice, machine.sums(&[TreeNode::root(slice)]).pop().flatten(), machine.clock(slice));
+            SlicesRead { origin: machine.origin(), slices: slices.into_iter().map(root).collect() }
         };
-        self.at_replicas(slices.to_vec(), |slice| *slice, read).await
+        self.at_replicas(slices.to_vec(), |slice| *slice, read_shard).await
     }
 
     /// Reads the hashes of tree nodes, in order; `None` for an unknown hash.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ErrorKind, RequestError};
-use cartwheel::retries::{Exception, Idempotency, RetryPolicy, RetryRule};
+use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 
 pub const POLICY: RetryPolicy =
     RetryPolicy { time_limit: Duration::from_secs(5), backoff_max: Duration::from_millis(200) };
@@ -29,7 +29,7 @@ pub fn of_write(error: &RequestError) -> RetryRule {
 /// For the write of an item that an SDK may have sent before.
 pub fn of_retried_write(error: &RequestError) -> RetryRule {
     match error {
-        RequestError::RetryTooLate => (Idempotency::Deduplicated, Exception::Within(BACKFILL_TIME)),
+        RequestError::RetryTooLate => (Idempotency::Deduplicated, RetryOverride::Within(BACKFILL_TIME)),
         _ => of_write(error),
     }
 }
@@ -38,20 +38,20 @@ pub fn of_retried_write(error: &RequestError) -> RetryRule {
 pub fn of_command(error: &RequestError) -> RetryRule {
     // The conflicting metadata has taken the revision that each earlier attempt needed, so none can still commit.
     if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::FixRequest) {
-        return (Idempotency::Deduplicated, Exception::Definite);
+        return (Idempotency::Deduplicated, RetryOverride::Definite);
     }
     if failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) { of_read(error) } else { of_write(error) }
 }
 
-fn exception(error: &RequestError) -> Exception {
+fn exception(error: &RequestError) -> RetryOverride {
     match error {
         // The SDK has to learn of a limit, and a full disk or a restore lasts longer than any request.
         RequestError::RateLimited { .. } | RequestError::DiskFull { .. } | RequestError::Restoring { .. } => {
-            Exception::Never
+            RetryOverride::NeverRetry
         }
-        RequestError::Overloaded { .. } => Exception::Within(OVERLOAD_TIME),
-        RequestError::LayoutUndecided { .. } => Exception::Always,
-        _ => Exception::None,
+        RequestError::Overloaded { .. } => RetryOverride::Within(OVERLOAD_TIME),
+        RequestError::LayoutUndecided { .. } => RetryOverride::AlwaysRetry,
+        _ => RetryOverride::UseDefault,
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A node resolves a number by its own copy of the metadata, which may be old. If two nodes served different buckets
 //! under one number, `SET NX` would have two winners. So a number never passes from bucket to bucket in one revision,
-//! and a number that a bucket has given up is reused only once every node has saved a revision in which it is free.
+//! and a number that a bucket has released is reused only once every node has saved a revision in which it is free.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ impl Ring {
         Ok(())
     }
 
-    /// The database number that an earlier bucket has given up, and `next` assigns again. Every node must have saved
+    /// The database number that an earlier bucket has released, and `next` assigns again. Every node must have saved
     /// this ring's layout before `next` is proposed.
     pub fn reused_database(&self, next: &Epoch) -> Option<u8> {
         let former = &self.layout.state().epoch.metadata.former_databases;

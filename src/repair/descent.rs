@@ -115,7 +115,7 @@ impl Descent {
         self.differing.iter().map(|node| node.slice).collect()
     }
 
-    /// Gives up on these tree nodes for this exchange, and marks their slices as incomplete and behind.
+    /// Abandons these tree nodes for this exchange, and marks their slices as incomplete and behind.
     fn leave(&mut self, nodes: &[TreeNode]) {
         for node in nodes {
             self.incomplete.insert(node.slice);

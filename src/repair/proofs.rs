@@ -25,8 +25,9 @@ impl Proofs {
 
     /// The proof of convergence for a slice with the replication factor `n`, whose other owners are `others`.
     pub fn of(&self, slice: SliceId, n: u8, others: &[NodeId], now: Moment) -> SliceProof {
-        let earlier = |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));
-        let earliest = others.iter().try_fold(now, earlier);
+        let starts: Option<Vec<_>> = others.iter().map(|peer| self.0.get(&(slice, *peer)).copied()).collect();
+        // There is no proof unless every other owner has had a complete exchange.
+        let earliest = starts.map(|starts| starts.into_iter().fold(now, Moment::min));
         SliceProof {
             partition: slice.partition.0,
             n,

@@ -231,10 +231,12 @@ impl Record {
     /// Appends the history of a verified record, or the ballot of a register, for [`super::Context::join_outline`].
     pub fn write_outline(bytes: &Bytes, out: &mut Vec<u8>) {
         let mut fields = FieldWriter::after(std::mem::take(out));
-        let ballot = Self::register_stamp(bytes);
-        let record = ballot.is_none().then(|| Self::decode_unchecked(bytes).ok()).flatten().unwrap_or_default();
-        fields.history(&record.history, |_| true);
-        fields.number(ballot.unwrap_or_default().0);
+        let (history, ballot) = match Self::register_stamp(bytes) {
+            Some(ballot) => (Default::default(), ballot),
+            None => (Self::decode_unchecked(bytes).unwrap_or_default().history, Stamp::default()),
+        };
+        fields.history(&history, |_| true);
+        fields.number(ballot.0);
         *out = fields.into_vec();
     }
 
@@ -284,13 +286,13 @@ impl FieldReader<'_> {
     }
 }
 
-/// Whether a format byte has a valid combination of flags: both bits of each, and `VOTE` only with `REGISTER`.
 #[inline]
 fn flags_of(extras: &Extras) -> u8 {
     let expires = if extras.expires_ms > 0 || extras.unresolved.is_some() { EXPIRES } else { 0 };
     if extras.register.is_some() { expires | REGISTER } else { expires }
 }
 
+/// Whether a format byte has a valid combination of flags: both bits of each, and `VOTE` only with `REGISTER`.
 fn is_flagged(format: u8) -> bool {
     [0, EXPIRES].contains(&(format & EXPIRES))
         && [FORMAT, FORMAT | REGISTER, FORMAT | REGISTER | VOTE].contains(&(format & !EXPIRES))

@@ -157,15 +157,19 @@ impl Record {
     /// Adds the versions of another record. Two attempts of the same write become one version.
     fn join_versions(&mut self, other: &Self, is_gone: impl Fn(&Version) -> bool) {
         let mut live = LiveDots::of(self);
-        let mut is_known = |version: &Version| live.version(version.dot).is_some_and(|own| own.has_attempts(version));
-        let news = other.versions.iter().filter(|version| !is_known(version) && !is_gone(version));
-        let mut news: BTreeMap<_, _> = news.map(|version| (version.request, version)).collect();
+        let mut new_by_request = BTreeMap::new();
+        for version in &other.versions {
+            let is_known = live.version(version.dot).is_some_and(|own| own.includes_attempts_of(version));
+            if !is_known && !is_gone(version) {
+                new_by_request.insert(version.request, version);
+            }
+        }
         for own in &mut self.versions {
-            if let Some(attempt) = news.remove(&own.request) {
+            if let Some(attempt) = new_by_request.remove(&own.request) {
                 own.join_attempts(attempt);
             }
         }
-        self.versions.extend(news.into_values().cloned());
+        self.versions.extend(new_by_request.into_values().cloned());
     }
 
     /// A stable sort, which merges the sorted versions and a few new ones in linear time.
@@ -176,7 +180,7 @@ impl Record {
 
 impl Version {
     /// Whether a version with the same dot adds nothing to this version.
-    fn has_attempts(&self, other: &Self) -> bool {
+    fn includes_attempts_of(&self, other: &Self) -> bool {
         self.request == other.request && self.aliases == other.aliases && self.repeated >= other.repeated
     }
 

@@ -8,7 +8,7 @@ use cartwheel::counters::TransactionCounters;
 use cartwheel::message::client::{ClientReply, ErrorKind, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::transaction::{AddressedStep, Step, StepReply};
 use cartwheel::message::{Message, decode, encode};
-use cartwheel::retries::{Attempt, Exception, Idempotency, RetryPolicy, RetryRule};
+use cartwheel::retries::{Attempt, Idempotency, RetryOverride, RetryPolicy, RetryRule};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use cartwheel::transaction::{KeyStep, Resolution, RunningAttempts};
@@ -152,11 +152,11 @@ fn step_reply(reply: ClientReply) -> Result<StepReply, RequestError> {
 
 fn retry_rule(step: &Step, error: &RequestError) -> RetryRule {
     let exception = match (error, error.kind()) {
-        (RequestError::TransactionAborted { .. }, _) => Exception::Never,
+        (RequestError::TransactionAborted { .. }, _) => RetryOverride::NeverRetry,
         // Another node may do better if this one reaches no quorum, and the client can still go there.
-        (_, ErrorKind::RetryElsewhere) if step.precedes_the_decision() => Exception::Never,
-        (RequestError::UnknownBucket { .. }, _) | (_, ErrorKind::OutcomeUnknown) => Exception::Always,
-        _ => Exception::None,
+        (_, ErrorKind::RetryElsewhere) if step.precedes_the_decision() => RetryOverride::NeverRetry,
+        (RequestError::UnknownBucket { .. }, _) | (_, ErrorKind::OutcomeUnknown) => RetryOverride::AlwaysRetry,
+        _ => RetryOverride::UseDefault,
     };
     (Idempotency::Idempotent, exception)
 }

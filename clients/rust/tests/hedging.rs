@@ -104,7 +104,7 @@ impl Nodes {
     async fn answer(&self, session: &mut Session<DuplexStream>, request: &Frame, is_sick: bool) {
         let is_retry = request.flags == Flags::REPEATED;
         let (is_version_1, version) = self.with(|script| (script.is_version_1, script.version));
-        let refusal = self.with(|script| script.refusal.take_if(|_| is_retry));
+        let refusal = if is_retry { self.with(|script| script.refusal.take()) } else { None };
         match (request.kind, refusal) {
             (_, Some(refusal)) => session.refuse(request, &refusal).await,
             (Ping::KIND, _) if is_version_1 => session.refuse(request, &RequestError::UnknownKind { kind: 26 }).await,

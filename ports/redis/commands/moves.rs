@@ -60,12 +60,13 @@ pub(crate) fn copy(keys: &mut Keys, arguments: &[Bytes]) -> Outcome {
 
 pub(crate) fn smove(keys: &mut Keys, arguments: &[Bytes]) -> Outcome {
     let (source, destination, member) = (&arguments[0], &arguments[1], &arguments[2]);
-    let destination_type = keys.with(destination, |key| key.items(Set).map(drop));
+    // As in Redis, a missing source replies 0 even if the destination has the wrong type.
+    let destination_check = keys.with(destination, |key| key.items(Set).map(drop));
     if !exists(keys, source)? {
         return Ok(false.into());
     }
     let is_member = keys.with(source, |key| Ok(key.items(Set)?.get(member).is_some()))?;
-    destination_type?;
+    destination_check?;
     if is_member && source != destination {
         keys.with(destination, |key| key.insert(Set, vec![(member.clone(), Bytes::new())]))?;
         keys.with(source, |key| key.remove(Set, &arguments[2..]))?;

@@ -4,7 +4,7 @@ use crate::group::{Group, GroupOutcome};
 use crate::table::Flag;
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::retries::{Exception, Idempotency, RetryPolicy, RetryRule};
+use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 use std::time::Duration;
 
 /// The time that a first attempt needs. A write with less time would end in doubt.
@@ -23,16 +23,16 @@ pub fn rule(access: Access, error: &RequestError) -> RetryRule {
     match error {
         // These errors outlast a batch, and the client may reach a better node.
         RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => {
-            (idempotency, Exception::Never)
+            (idempotency, RetryOverride::NeverRetry)
         }
-        _ => (idempotency, Exception::None),
+        _ => (idempotency, RetryOverride::UseDefault),
     }
 }
 
 pub fn rule_of_group(group: &Group, error: &RequestError, is_transaction: bool) -> RetryRule {
-    // A refusal of only some calls must not make the others wait for the retries.
+    // Don't retry the group as a whole: its calls are sent again one at a time, so that none waits for another.
     if must_run_singly(group, &Err(error.clone()), is_transaction) {
-        return (Idempotency::AtMostOnce, Exception::Never);
+        return (Idempotency::AtMostOnce, RetryOverride::NeverRetry);
     }
     rule(if group.writes() { Access::Write } else { Access::Read }, error)
 }

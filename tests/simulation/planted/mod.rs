@@ -126,7 +126,8 @@ fn assert_found<Row: Send>(
 fn is_chosen(row: usize, bug: PlantedBug) -> bool {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     if let Some(name) = variable("CARTWHEEL_BUG") {
-        return bug == PlantedBug::of_name(&name).expect("CARTWHEEL_BUG names a bug of wire/failpoints.rs");
+        let chosen = PlantedBug::of_name(&name).unwrap_or_else(|| panic!("wire/failpoints.rs has no bug {name}"));
+        return bug == chosen;
     }
     let Some(share) = variable("CARTWHEEL_SHARE") else { return true };
     let (share, shares) = share.split_once('/').expect("CARTWHEEL_SHARE is like 3/8");
