@@ -41,7 +41,7 @@ pub struct Workload {
     pub values: Values,
 }
 
-/// Incompressible values, cut from one block of random bytes.
+/// Incompressible values. Large ones are cut from one block of random bytes, which saves the time to draw them.
 #[derive(Clone)]
 pub struct Values {
     block: Bytes,
@@ -80,7 +80,10 @@ impl Workload {
 }
 
 impl Values {
-    /// Number of different values.
+    /// Shorter values are drawn afresh: the dictionary of a table would learn the block.
+    const CUT_LEN_MIN: usize = 4096;
+
+    /// Number of different large values.
     const VARIETY: usize = 64 * 1024;
 
     pub fn new(len: usize) -> Self {
@@ -91,6 +94,11 @@ impl Values {
     }
 
     pub fn any(&self, random: &mut SmallRng) -> Bytes {
+        if self.len < Self::CUT_LEN_MIN {
+            let mut value = vec![0; self.len];
+            random.fill_bytes(&mut value);
+            return value.into();
+        }
         let from = random.random_range(0..Self::VARIETY);
         self.block.slice(from..from + self.len)
     }
