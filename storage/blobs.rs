@@ -7,9 +7,10 @@
 //!
 //! Compactions then rewrite keys, and no large values. Both families change in one write batch.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cartwheel::store::{Family, Peek, StoreError, StoreOperation};
@@ -34,9 +35,58 @@ pub(crate) struct BlobUse {
     changes: AtomicU64,
     /// The keys of the damaged blobs that block blob GC, until the scrub takes them.
     damaged: Mutex<Vec<Bytes>>,
+    requested_gc: Mutex<RequestedGc>,
+}
+
+/// A request to blob GC to replace some files, however little garbage they have.
+#[derive(Clone, Default)]
+enum RequestedGc {
+    #[default]
+    None,
+    /// This file, and all older ones.
+    Through(PathBuf),
+    Failed(String),
 }
 
 impl BlobUse {
+    pub(crate) fn request_gc(&self, newest: PathBuf) {
+        *self.requested_gc() = RequestedGc::Through(newest);
+    }
+
+    pub(crate) fn has_requested_gc(&self) -> bool {
+        matches!(*self.requested_gc(), RequestedGc::Through(_))
+    }
+
+    /// Ends the request once the oldest of `files` is newer than the requested ones.
+    pub(crate) fn end_gc_if_replaced(&self, files: &[PathBuf]) {
+        let mut requested = self.requested_gc();
+        // The names are numbers of at least six digits.
+        let number = |path: &PathBuf| (path.as_os_str().len(), path.clone());
+        if let RequestedGc::Through(newest) = &*requested
+            && files.iter().all(|file| number(file) > number(newest))
+        {
+            *requested = RequestedGc::None;
+        }
+    }
+
+    pub(crate) fn fail_requested_gc(&self, cause: String) {
+        let mut requested = self.requested_gc();
+        if let RequestedGc::Through(_) = *requested {
+            *requested = RequestedGc::Failed(cause);
+        }
+    }
+
+    pub(crate) fn take_gc_error(&self) -> Option<String> {
+        match std::mem::take(&mut *self.requested_gc()) {
+            RequestedGc::Failed(cause) => Some(cause),
+            RequestedGc::None | RequestedGc::Through(_) => None,
+        }
+    }
+
+    fn requested_gc(&self) -> MutexGuard<'_, RequestedGc> {
+        self.requested_gc.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn swap_damaged(&self, keys: Vec<Bytes>) -> Vec<Bytes> {
         std::mem::replace(&mut self.damaged.lock().unwrap_or_else(PoisonError::into_inner), keys)
     }

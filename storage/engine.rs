@@ -49,6 +49,8 @@ pub(crate) struct Engine {
     /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
     is_closing: AtomicBool,
+    /// Whether the last level is written with zstd.
+    pub(crate) has_zstd: AtomicBool,
     /// The directory lock is the last field, so that it is released after the database is closed.
     _lock: Lock,
 }
@@ -102,6 +104,7 @@ impl Engine {
             mark,
             has_lost,
             is_closing: AtomicBool::new(false),
+            has_zstd: AtomicBool::new(false),
             _lock: lock,
         })
     }

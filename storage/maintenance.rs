@@ -1,11 +1,13 @@
 //! Flushes and compactions that the store asks of RocksDB.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use cartwheel::store::{Family, StoreError, StoreOperation};
 use rocksdb::properties::{
     BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES, NUM_ENTRIES_ACTIVE_MEM_TABLE,
     NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
-use rocksdb::{FlushOptions, LiveFile};
+use rocksdb::{DBCompressionType, FlushOptions, LiveFile};
 
 use crate::compaction::reclaim::Entries;
 use crate::engine::{Engine, failed};
@@ -15,6 +17,21 @@ use crate::tuning;
 const RECORD_BYTES: u128 = 1024;
 
 impl Engine {
+    /// Compresses the tables of records that are written to the last level from now on with zstd.
+    pub(crate) fn enable_zstd(&self) {
+        if !self.has_zstd.swap(true, Relaxed)
+            && let Ok(handle) = self.handle(Family::Objects, StoreOperation::Write)
+            // RocksDB applies the options before it writes them to a file, which no opening reads.
+            && let Err(error) = self.db.set_options_cf(handle, &tuning::LAST_LEVEL_WITH_ZSTD)
+        {
+            tracing::warn!(%error, "could not write the options file of RocksDB");
+        }
+    }
+
+    pub(crate) fn last_level_compression(&self) -> DBCompressionType {
+        if self.has_zstd.load(Relaxed) { DBCompressionType::Zstd } else { DBCompressionType::Lz4 }
+    }
+
     /// Counts the entries from RocksDB's statistics, without reading a record.
     pub(crate) fn count_entries(&self) -> Result<Entries, StoreError> {
         let unread = |error| failed(StoreOperation::Read, error);
@@ -49,6 +66,10 @@ impl Engine {
             let (from, until) = range.unzip();
             self.db.compact_range_cf_opt(handle, from, until, &tuning::compaction());
         }
+        self.has_no_background_error()
+    }
+
+    pub(crate) fn has_no_background_error(&self) -> bool {
         self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
     }
 

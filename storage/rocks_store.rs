@@ -1,7 +1,7 @@
 //! The store handle: opening, reads, submissions, closing.
 
 use std::path::PathBuf;
-use std::sync::mpsc::{SendError, SyncSender, sync_channel};
+use std::sync::mpsc::{SendError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
@@ -11,13 +11,13 @@ use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
     CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReadPriority, ReplicaStore,
-    Sinks, StoreError, StoreStats, Submission, Table, Ticket,
+    Sinks, StoreError, StoreOperation, StorePart, StoreStats, Submission, Table, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
 use crate::compaction::backlog::{self, Backlog};
 use crate::compaction::level_0::Limits;
-use crate::compaction::{blob_gc, reclaim};
+use crate::compaction::{blob_gc, reclaim, requested};
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::{Health, THREAD_ENDED};
@@ -66,6 +66,8 @@ pub struct RocksStore {
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The threads that reclaim and sample disk space, and throttle compactions. Each ends when its sender is dropped.
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
+    /// The queue and the thread of requested compactions; `None` once the store is closed.
+    compactions: Mutex<Option<(SyncSender<requested::Request>, JoinHandle<()>)>>,
     disk: Arc<DiskWatch>,
     identity: Identity,
     commit_stats: Arc<Mutex<CommitStats>>,
@@ -127,6 +129,11 @@ impl RocksStore {
         self.health.abandon("it is closed");
         // Ending RocksDB's background work also cancels any compaction that the reclaim thread waits for.
         self.engine.end_background_work();
+        let compactions = self.compactions.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some((requests, thread)) = compactions {
+            drop(requests);
+            join(thread);
+        }
         let background = self.background.lock();
         for (open, thread) in mem::take(&mut *background.unwrap_or_else(PoisonError::into_inner)) {
             drop(open);
@@ -156,6 +163,8 @@ impl RocksStore {
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         let ((throttles, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
         let throttling = spawn("throttle", move || backlog::watch(&own, &watch, &ended))?;
+        let ((requests, queued), own) = (sync_channel(1), Arc::clone(&engine));
+        let compacting = spawn("compaction", move || requested::run(&own, &queued))?;
         let readers = Readers::start(Arc::clone(&engine) as Arc<dyn Disk>, Arc::clone(&health), READER_LINGER)?;
         Ok(Self {
             background: Mutex::new(vec![
@@ -164,6 +173,7 @@ impl RocksStore {
                 (watches, watching),
                 (throttles, throttling),
             ]),
+            compactions: Mutex::new(Some((requests, compacting))),
             disk,
             engine,
             health,
@@ -234,6 +244,22 @@ impl ReplicaStore for RocksStore {
 
     fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
         self.staging.stage(table, staged);
+    }
+
+    fn enable_zstd(&self) {
+        self.engine.enable_zstd();
+    }
+
+    fn compact(&self, part: StorePart, ended: Box<dyn FnOnce(Result<(), StoreError>) + Send>) {
+        let refused = match &*self.compactions.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some((requests, _)) => match requests.try_send((part, ended)) {
+                Ok(()) => return,
+                Err(TrySendError::Full((_, ended)) | TrySendError::Disconnected((_, ended))) => ended,
+            },
+            None => ended,
+        };
+        let cause = "it is closed, or runs another compaction".to_owned();
+        refused(Err(StoreError { operation: StoreOperation::Write, cause }));
     }
 
     fn stats(&self) -> StoreStats {

@@ -18,9 +18,9 @@ pub(crate) struct TableLimits {
 }
 
 impl TableLimits {
-    /// RocksDB's default trigger of four compacts the same records twice as often, which adds an eighth to the time per
+    /// RocksDB's default trigger of four compacts the same records thrice as often, which adds a sixth to the time per
     /// record written. Reads skip these tables by their Bloom filters. A restart adds up to sixteen small tables.
-    pub(crate) const NORMAL: Self = Self { due: 8, full: 24, slowing: 32, stopping: 48 };
+    pub(crate) const NORMAL: Self = Self { due: 12, full: 24, slowing: 32, stopping: 48 };
 
     /// The limits during ingestions. They shrink with `open_tables_max`, as a compaction opens all of level 0 at once.
     pub(crate) fn raised(open_tables_max: Option<u32>) -> Self {
@@ -44,11 +44,11 @@ pub(crate) struct TableCompression {
 }
 
 impl TableCompression {
-    /// The compression of the next table of a slice of the keyspace with the number `n`.
-    pub(crate) fn of(&self, n: u8) -> DBCompressionType {
+    /// The compression of the next table of a slice of the keyspace with the number `n`: `preferred`, or none.
+    pub(crate) fn of(&self, n: u8, preferred: DBCompressionType) -> DBCompressionType {
         match self.skips.get(&n) {
             Some(1..) => DBCompressionType::None,
-            _ => DBCompressionType::Lz4,
+            _ => preferred,
         }
     }
 
@@ -80,7 +80,7 @@ mod tests {
     /// The numbers of the compressed tables among forty tables of 1 000 bytes, which LZ4 turns into `lz4_bytes`.
     fn compressed(compression: &mut TableCompression, n: u8, lz4_bytes: u64) -> Vec<u8> {
         let write = |_: &u8| {
-            let is_compressed = compression.of(n) == DBCompressionType::Lz4;
+            let is_compressed = compression.of(n, DBCompressionType::Lz4) == DBCompressionType::Lz4;
             compression.observe(n, 1000, if is_compressed { lz4_bytes } else { 1020 });
             is_compressed
         };

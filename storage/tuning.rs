@@ -2,8 +2,9 @@
 
 use cartwheel::store::{Family, StoredKey};
 use rocksdb::{
-    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions, DBCompressionType,
-    DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, SliceTransform, WriteOptions,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions,
+    DBCompressionType, DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier,
+    SliceTransform, WriteOptions,
 };
 
 use crate::compaction::throttle::CompactionThrottle;
@@ -32,6 +33,24 @@ const MEMTABLE_FILTER_SHARE: f64 = 0.02;
 /// The load factor of a block's hash table, which finds a key in its block without a search.
 const BLOCK_HASH_RATIO: f64 = 0.75;
 
+/// The uncompressed size of a block of records. With twice RocksDB's default, zstd saves 5 % more, and compactions and
+/// scans take a fifth less time; a read from the disk takes up to 4 µs more (decision 101).
+const BLOCK_BYTES: usize = 8 * 1024;
+
+/// The size of a partition of a table's index. Only the index of the partitions stays in memory, so a read from the
+/// disk first reads one partition.
+const INDEX_PARTITION_BYTES: usize = 2 * 1024;
+
+/// The first level with Ribbon filters, which take 30 % less memory than Bloom filters, and thrice the time to build.
+const RIBBON_FROM_LEVEL: i32 = 5;
+
+/// The compression of the last level from cluster version 3 on: zstd, with a dictionary of samples from the first 2 MB
+/// of each table. A trained dictionary saves 3 % more, and makes each read from the disk 5 µs slower.
+pub(crate) const LAST_LEVEL_WITH_ZSTD: [(&str, &str); 2] = [
+    ("bottommost_compression", "kZSTD"),
+    ("bottommost_compression_opts", "{enabled=true;level=1;max_dict_bytes=16384;max_dict_buffer_bytes=2000000}"),
+];
+
 /// The memtable size of a column family. All other families are small compared with those of the records.
 fn memtable_bytes(family: Family, objects: usize) -> usize {
     match family {
@@ -39,6 +58,7 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
         // A Merkle leaf is rewritten often, so a larger memtable keeps more of its versions from reaching a table.
         Family::Trees => 8 * MIB,
         Family::Hints | Family::Index | Family::Extension(_) => 8 * MIB,
+        Family::KeyLog => 2 * MIB,
         Family::Meta => MIB,
     }
 }
@@ -52,6 +72,9 @@ const MEMTABLES_MAX: i32 = 3;
 /// The size of a memtable piece. Eight pieces instead of one memtable cut the commit thread's time by a quarter.
 const MEMTABLE_PIECE_BYTES: usize = 4 * MIB;
 
+/// The memtable of a budget of 512 MiB.
+const SMALL_MEMTABLE_BYTES: usize = 16 * MIB;
+
 /// The maximum size of the write-ahead log, which takes about a second to replay. The limit also keeps a rarely written
 /// column family from preventing the deletion of old logs.
 const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
@@ -63,7 +86,7 @@ const BACKGROUND_JOBS: i32 = 2;
 /// (decision 60).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
-/// The table size of the first two levels below level 0; it doubles with each further level. Compactions delete the
+/// The table size of the first two levels below level 0; it triples with each further level. Compactions delete the
 /// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 60).
 const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
 
@@ -158,9 +181,13 @@ pub(crate) fn families(
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
                 divide_memtable(&mut options, memtable_bytes);
+                tune_for_records(&mut options, &cache);
                 filter_partition_keys(&mut options);
+                // The upper levels hold a tenth of the data, and are soon compacted again.
+                options.set_compression_type(DBCompressionType::Lz4);
                 options.set_target_file_size_base(BASE_TABLE_BYTES);
-                options.set_target_file_size_multiplier(2);
+                // A table with a dictionary takes 43 kB of memory, so a large store needs large tables.
+                options.set_target_file_size_multiplier(3);
                 options.set_max_compaction_bytes(COMPACTION_BYTES_MAX);
                 options.set_compaction_filter_factory(throttle.clone());
                 // With a filter, RocksDB would by default rewrite every table after thirty days.
@@ -168,6 +195,7 @@ pub(crate) fn families(
             }
             // No throttle: with a filter, each compaction would read every blob.
             Family::Blobs => {
+                tune_for_records(&mut options, &cache);
                 options.set_enable_blob_files(true);
                 options.set_blob_file_size(BLOB_FILE_BYTES);
                 options.set_blob_compression_type(DBCompressionType::Lz4);
@@ -175,7 +203,7 @@ pub(crate) fn families(
             }
             _ => {}
         }
-        if *family == Family::Index {
+        if matches!(family, Family::Index | Family::KeyLog) {
             tune_for_scans(&mut options, &cache);
         }
         ColumnFamilyDescriptor::new(family.name(), options)
@@ -191,12 +219,33 @@ fn table_format() -> BlockBasedOptions {
     table
 }
 
+/// The format of the tables of records, whose number of keys has no bound but the disk.
+fn record_table_format() -> BlockBasedOptions {
+    let mut table = table_format();
+    table.set_hybrid_ribbon_filter(BLOOM_BITS_PER_KEY, RIBBON_FROM_LEVEL);
+    table.set_block_size(BLOCK_BYTES);
+    // The filters stay whole: a peek for a new key must get its answer from memory.
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_metadata_block_size(INDEX_PARTITION_BYTES);
+    table
+}
+
+fn tune_for_records(options: &mut Options, cache: &Cache) {
+    let mut table = record_table_format();
+    table.set_block_cache(cache);
+    options.set_block_based_table_factory(&table);
+}
+
 /// The options of a table file to ingest: those of the last level, where the file belongs. The bindings can't make
 /// the writer sync in small pieces (`findings/rocksdb-table-writer-ignores-bytes-per-sync.sh`).
 pub(crate) fn table_file(compression: DBCompressionType) -> Options {
-    let mut table = table_format();
+    let mut table = record_table_format();
+    // The writer knows no level.
+    table.set_ribbon_filter(BLOOM_BITS_PER_KEY);
     table.disable_cache();
     let mut options = Options::default();
+    // No dictionary: it would take more memory than the filter of so small a table.
+    options.set_compression_options(0, 1, 0, 0);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(compression);
     filter_partition_keys(&mut options);
@@ -225,9 +274,11 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
 /// CPU cache, while the flushed tables keep their size.
 fn divide_memtable(options: &mut Options, bytes: usize) {
     let pieces = bytes.div_ceil(MEMTABLE_PIECE_BYTES).max(1);
+    // Compactions write less after larger flushes, so a small memtable is flushed at twice its size.
+    let flushed_together = if bytes <= SMALL_MEMTABLE_BYTES { 2 * pieces } else { pieces };
     options.set_write_buffer_size(bytes / pieces);
-    options.set_min_write_buffer_number_to_merge(pieces as i32);
-    options.set_max_write_buffer_number(MEMTABLES_MAX * pieces as i32);
+    options.set_min_write_buffer_number_to_merge(flushed_together as i32);
+    options.set_max_write_buffer_number((flushed_together + (MEMTABLES_MAX as usize - 1) * pieces) as i32);
 }
 
 /// Adds each partition key to the Bloom filters, so that a query seeks only in the memtables and tables that have it.

@@ -47,7 +47,7 @@ pub enum ServeError {
 impl ServeError {
     pub fn advice(&self) -> Option<&'static str> {
         let advice = match self {
-            Self::Store(OpenError::WrongLibrary { .. }) => {
+            Self::Store(OpenError::WrongLibrary { .. } | OpenError::MissingCompression { .. }) => {
                 "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make release`, whose program contains \
                  the right one."
             }

@@ -23,15 +23,18 @@ pub enum Family {
     Meta = 4,
     /// The data of the extension with this name.
     Extension(&'static str) = 5,
-    /// The keys of ordered buckets, and the records that expire ([`super::index`]).
+    /// The keys of ordered buckets, the records that expire, and the tombstones ([`super::index`]).
     Index = 6,
     /// The large records, which a store may keep apart from `Objects`. No batch or read names this family.
     Blobs = 7,
+    /// The keys that have changed recently ([`crate::merkle::KeyLog`]).
+    KeyLog = 8,
 }
 
 impl Family {
     /// Every family of the core, in the order of their numbers.
-    pub const OURS: [Self; 6] = [Self::Objects, Self::Trees, Self::Hints, Self::Meta, Self::Index, Self::Blobs];
+    pub const OURS: [Self; 7] =
+        [Self::Objects, Self::Trees, Self::Hints, Self::Meta, Self::Index, Self::Blobs, Self::KeyLog];
 
     /// The name of the family on disk.
     pub fn name(self) -> Cow<'static, str> {
@@ -42,6 +45,7 @@ impl Family {
             Self::Meta => "meta",
             Self::Index => "index",
             Self::Blobs => "blobs",
+            Self::KeyLog => "key_log",
             // The dot prevents name clashes: no core family has a dot in its name.
             Self::Extension(name) => return Cow::Owned(format!("extension.{name}")),
         })

@@ -20,6 +20,7 @@ mod unfinished;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -105,6 +106,15 @@ pub enum Peek {
     NotInMemory,
 }
 
+/// The files that one [`ReplicaStore::compact`] rewrites.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StorePart {
+    /// The tables with the records of these partitions.
+    Partitions(RangeInclusive<u16>),
+    /// The large records, the write-ahead log, and all column families but that of the records.
+    Rest,
+}
+
 /// Writes batches and completes them at the requested durability.
 ///
 /// Batches of one shard are written and completed in submission order: a batch that waits for a sync delays later
@@ -146,6 +156,15 @@ pub trait ReplicaStore: Committer {
     /// not be prepared can still be ingested. The caller limits its tables in flight.
     fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
         staged(table);
+    }
+
+    /// Lets the store write the formats of cluster version 3, which release 1.1 can't read. Holds until the store closes.
+    fn enable_zstd(&self) {}
+
+    /// Rewrites files without the values that were replaced or removed, and calls `ended` on any thread. The caller
+    /// requests one compaction at a time.
+    fn compact(&self, _part: StorePart, ended: Box<dyn FnOnce(Result<(), StoreError>) + Send>) {
+        ended(Ok(()));
     }
 
     /// The last sample of the disk usage, without waiting for the disk. `None` for a store without a disk.

@@ -88,12 +88,14 @@ pub(crate) fn run(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     };
     let mut logged = String::new();
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
-        if engine.blobs.is_used()
+        if (engine.blobs.is_used() || engine.blobs.has_requested_gc())
             && let Err(error) = collector.step(disk.usage().pressure() >= DiskPressure::Low)
-            // Log an error only if it differs from the last one.
-            && std::mem::replace(&mut logged, error.to_string()) != logged
         {
-            tracing::warn!(%error, "could not collect the garbage in blob files");
+            engine.blobs.fail_requested_gc(error.to_string());
+            // Log an error only if it differs from the last one.
+            if std::mem::replace(&mut logged, error.to_string()) != logged {
+                tracing::warn!(%error, "could not collect the garbage in blob files");
+            }
         }
     }
 }
@@ -126,7 +128,12 @@ impl Collector<'_> {
             self.compact()?;
             self.rest = (began.elapsed() * REST_FACTOR).clamp(REST_MIN, REST_MAX);
         }
-        if BlobFiles::of(self.engine).need_gc(is_low || self.active.elapsed() >= IDLE_AFTER) {
+        if self.engine.blobs.has_requested_gc() {
+            let (files, _sizes): (Vec<_>, Vec<_>) = blob_file::list(self.engine.path())?.into_iter().unzip();
+            self.engine.blobs.end_gc_if_replaced(&files);
+        }
+        let is_eager = is_low || self.active.elapsed() >= IDLE_AFTER;
+        if self.engine.blobs.has_requested_gc() || BlobFiles::of(self.engine).need_gc(is_eager) {
             self.collect()?;
             self.active = Instant::now();
         }

@@ -5,4 +5,5 @@ pub mod blob_gc;
 pub mod cpu_yield;
 pub mod level_0;
 pub mod reclaim;
+pub(crate) mod requested;
 pub mod throttle;

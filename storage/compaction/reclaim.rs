@@ -38,7 +38,7 @@ const MARK: &str = "cartwheel.compacting";
 
 /// The backoff after a failed compaction. On a damaged table or a full disk the compaction fails the store, and the
 /// node must not crash again right after each start.
-const BACKOFF: Duration = Duration::from_secs(24 * 3600);
+pub(super) const BACKOFF: Duration = Duration::from_secs(24 * 3600);
 
 /// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
 pub(crate) fn run(engine: &Engine, disk: &DiskWatch, partitions: u32, closed: &Receiver<()>) {

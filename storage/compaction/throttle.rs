@@ -31,6 +31,7 @@ pub(crate) struct CompactionThrottle(Arc<State>);
 #[derive(Default)]
 struct State {
     is_reclaiming: AtomicBool,
+    is_rewriting: AtomicBool,
     is_ingesting: AtomicBool,
     /// The amount by which the backlog lowers the delay factor.
     backlog: AtomicU32,
@@ -60,6 +61,11 @@ impl CompactionThrottle {
         self.0.is_reclaiming.store(is_reclaiming, Relaxed);
     }
 
+    /// Like [`Self::set_reclaiming`], for a compaction that a job has requested.
+    pub(crate) fn set_rewriting(&self, is_rewriting: bool) {
+        self.0.is_rewriting.store(is_rewriting, Relaxed);
+    }
+
     pub(crate) fn set_ingesting(&self, is_ingesting: bool) {
         self.0.is_ingesting.store(is_ingesting, Relaxed);
     }
@@ -70,7 +76,7 @@ impl CompactionThrottle {
 
     /// Whether compactions are throttled, unless they are urgent.
     pub(crate) fn is_active(&self) -> bool {
-        self.0.is_reclaiming.load(Relaxed) || self.is_ingesting()
+        self.0.is_reclaiming.load(Relaxed) || self.0.is_rewriting.load(Relaxed) || self.is_ingesting()
     }
 
     pub(crate) fn set_urgency(&self, urgency: Urgency) {

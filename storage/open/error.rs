@@ -16,6 +16,9 @@ pub enum OpenError {
     /// The process has loaded another version of RocksDB than the program was built for.
     #[error("this program has loaded {found}, but needs RocksDB {needed}")]
     WrongLibrary { found: String, needed: &'static str },
+    /// The loaded RocksDB was built without a compression that stores use.
+    #[error("this program has loaded {library}, which was built without {name}")]
+    MissingCompression { library: String, name: String },
     /// The store is already open, in this process or another.
     #[error("{} is already open: only one process can use it", path.display())]
     AlreadyOpen { path: PathBuf },

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use rocksdb::{DB, Env, InfoLogger, LogLevel, Options};
+use rocksdb::{DB, DBCompressionType, Env, InfoLogger, LogLevel, Options};
 
 use crate::OpenError;
 
@@ -26,11 +26,13 @@ impl Library {
     }
 
     pub(crate) fn check(&self) -> Result<(), OpenError> {
-        if self.version.as_deref() == Some(PINNED) {
-            return Ok(());
+        if self.version.as_deref() != Some(PINNED) {
+            return Err(OpenError::WrongLibrary { found: self.to_string(), needed: PINNED });
         }
-        let (found, needed) = (self.to_string(), PINNED);
-        Err(OpenError::WrongLibrary { found, needed })
+        match [DBCompressionType::Lz4, DBCompressionType::Zstd].into_iter().find(|kind| !supports(*kind)) {
+            Some(kind) => Err(OpenError::MissingCompression { library: self.to_string(), name: format!("{kind:?}") }),
+            None => Ok(()),
+        }
     }
 }
 
@@ -42,6 +44,16 @@ impl fmt::Display for Library {
             None => write!(out, "RocksDB {version} (static)"),
         }
     }
+}
+
+/// Whether the library was built with a compression. RocksDB checks its options before it looks for a database.
+fn supports(compression: DBCompressionType) -> bool {
+    let mut options = Options::default();
+    options.set_compression_type(compression);
+    if let Ok(memory) = Env::mem_env() {
+        options.set_env(&memory);
+    }
+    !DB::open(&options, "/").is_err_and(|error| error.as_ref().contains("is not linked with the binary"))
 }
 
 /// RocksDB's C interface has no call for the version, but RocksDB logs its version whenever a database is opened.

@@ -7,6 +7,7 @@ mod broken_disk;
 mod bulk;
 mod child;
 mod closing;
+mod compression;
 #[path = "../../tests/store/contract/mod.rs"]
 mod contract;
 mod damaged_log;
