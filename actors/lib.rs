@@ -25,7 +25,9 @@
 //!   ├── log ends         inherits the ends of change logs     its calls, repeated at once
 //!   ├── anti-entropy     repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
-//!   ├── scrub            checksums; finds tombstones          its position in the store
+//!   ├── tombstones       purges indexed tombstones            a scan, begun again
+//!   ├── scrub            checksums; prunes dedup ids          its position in the store
+//!   ├── compaction       upgrades the files; erasure          a step, begun again
 //!   ├── indexer          the indexes of DynamoDB tables       the progress since its last stored cursor
 //!   ├── extension × m    actors of other crates, on threads of their own
 //!   └── shard × k

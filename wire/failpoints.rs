@@ -530,6 +530,16 @@ planted_bugs! {
     DropAMovedItem,
     /// The old entry of an item that has a new index sort key is deleted at once.
     RemoveAMovedEntryAtOnce,
+    /// A repair trusts the key logs, although their changes don't explain the difference of the Merkle leaves.
+    TrustTheKeyLog,
+    /// A repair by key logs keeps the values whose tombstones the peer has purged.
+    KeepKeysThatThePeerLacks,
+    /// An incremental backup does not record that a key was deleted.
+    OmitDeletesFromADelta,
+    /// A tombstone gets no entry in the index of tombstones.
+    SkipTheTombstoneIndex,
+    /// A node reports an erasure without waiting for the deletes that it has missed.
+    EraseBeforeTheGcRound,
 }
 
 #[cfg(feature = "failpoints")]

@@ -241,6 +241,9 @@ pub const LINKS_PER_PEER_MAX: u16 = 4;
 /// holds at most this many bytes plus one record of full size.
 pub const RANGE_BYTES_MAX: usize = 1024 * 1024;
 
+/// The most keys whose records one request of a repair or a backup reads: a quarter of a second on a slow disk.
+pub const KEYS_PER_READ_MAX: usize = 256;
+
 /// How long a node keeps reading ranges for one page of a listing, before returning the keys found so far and a cursor.
 /// The time is a tenth of a client's default timeout, so that the last range can finish even over slow links. If the
 /// client's timeout is under a second, the page gets half of the timeout. A listing that can't read all partitions

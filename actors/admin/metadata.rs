@@ -13,6 +13,7 @@ use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
 };
 use cartwheel::message::client::{ClusterDescription, ClusterUpgrade, Status};
+use cartwheel::message::client::{Erase, Erasure};
 use cartwheel::message::client::{LayoutCancel, LayoutStage, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -76,6 +77,11 @@ impl MetadataAdmin {
         router.route_command(move |change: BucketChange, envelope| {
             let command = own.command_id(change.request, envelope.is_repeated);
             own.on_behalf_of(&envelope).change_bucket(change, command, envelope.wait)
+        });
+        let own = self.clone();
+        router.route_command(move |Erase { request }, envelope| {
+            let command = own.command_id(request, envelope.is_repeated);
+            own.on_behalf_of(&envelope).erase(command, envelope.wait)
         });
         let own = self.clone();
         router.route_command(move |ClusterUpgrade {}, envelope| own.on_behalf_of(&envelope).upgrade(envelope.wait));
@@ -222,6 +228,13 @@ impl MetadataAdmin {
         self.revise(wait, |ring| ring.with_command(command, || ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(|error| undecided(error.into_refusal()))
+    }
+
+    async fn erase(self, command: CommandId, wait: Duration) -> Result<Erasure, RequestError> {
+        self.refresh("erasures").await?;
+        let now = self.layouts.cluster_clock.now();
+        self.revise(wait, |ring| ring.with_command(command, || Ok(Some(ring.with_erasure(now))))).await?;
+        Ok(Erasure { before_ms: self.layouts.ring.read().erase_before().unwrap_or(now).0 })
     }
 
     async fn upgrade(self, wait: Duration) -> Result<ClusterDescription, RequestError> {

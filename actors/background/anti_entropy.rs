@@ -5,6 +5,7 @@
 //! keys. A restart of the actor loses the exchange in progress.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised, WrapFuture};
 use cartwheel::layout::View;
@@ -22,6 +23,9 @@ use super::gc::{ExchangeEnded, GcActor};
 use super::scheduler::RESUME_POLL;
 use crate::bridge::Call;
 use crate::runtime::post;
+
+/// A crash leaves a gap of at most this time in a key log, and of at most one block.
+const KEY_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct AntiEntropyActor {
     node: Arc<NodeContext>,
@@ -182,6 +186,10 @@ impl Actor for AntiEntropyActor {
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(self.node.repair_interval(), Self::announce_age);
         context.run_interval(self.node.repair_interval(), Self::exchange_beside_overdue);
+        context.run_interval(KEY_LOG_INTERVAL, |actor, context| {
+            let shards = Arc::clone(&actor.node.shards);
+            context.spawn(async move { shards.write_key_logs().await }.into_actor(actor));
+        });
         self.exchange_later(context);
     }
 }

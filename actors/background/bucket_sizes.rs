@@ -27,6 +27,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A slice has up to a thousand buckets, and clients wait while a replica copies their sizes.
 const SLICES_AT_ONCE: usize = 32;
 
+/// About what a stored record has beside its key and its value, in bytes.
+const RECORD_OVERHEAD: u64 = 128;
+
 /// Publishes the sizes for quotas and metrics. The job bypasses the scheduler, since a pause would lift the quotas.
 pub async fn publish_sizes(node: Arc<NodeContext>) {
     let meter = &node.shards.meter;
@@ -34,6 +37,11 @@ pub async fn publish_sizes(node: Arc<NodeContext>) {
         let mut sizes = BTreeMap::clone(&meter.sizes.current());
         if round == 1 || node.ring().buckets().any(|bucket| bucket.quota_bytes > 0) {
             sizes.extend(node.shared_sizes().await);
+        }
+        if round == 1
+            && let Ok(bytes) = node.store_bytes().await
+        {
+            node.scheduler.set_store_bytes(bytes);
         }
         let ring = node.ring();
         sizes.retain(|id, _| ring.bucket_of(*id).is_some());
@@ -78,6 +86,15 @@ impl NodeContext {
                 survey.add(node, reply);
             }
         }
+    }
+
+    /// Estimates the uncompressed size of the records that this node owns.
+    async fn store_bytes(&self) -> Result<u64, RequestError> {
+        let slices = self.ring().slices_of(self.node, self.node);
+        let roots = self.shards.read_slices(&slices).await?.into_iter().flat_map(|read| read.slices);
+        let records: u64 = roots.filter_map(|(_, sum, _)| Some(u64::from(sum?.records))).sum();
+        let sizes = self.local_sizes(SizesQuery { slices }).await?.sizes;
+        Ok(records * RECORD_OVERHEAD + sizes.iter().map(|(_, size)| size.bytes).sum::<u64>())
     }
 
     pub(super) async fn local_sizes(&self, SizesQuery { slices }: SizesQuery) -> Result<SizesRead, RequestError> {

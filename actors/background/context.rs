@@ -15,7 +15,7 @@ use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use cartwheel::store::ReplicaStore;
+use cartwheel::store::{ReplicaStore, SliceId};
 use cartwheel::time::Moment;
 use cartwheel::transfer::Rebalance;
 use futures::future::join_all;
@@ -51,6 +51,8 @@ pub struct NodeContext {
 pub struct Published {
     /// From `GcActor`: the GC watermark per slice. Tombstones at or below the watermark can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
+    /// From `GcActor`: the start of each slice's last GC round that has passed.
+    pub gc_passed: Snapshot<BTreeMap<SliceId, Moment>>,
     /// From `GcActor`: the origins in the longest slice clock.
     pub slice_clock_origins: Snapshot<u64>,
     /// From `TransferActor`: the old owners that this node has transferred slices from.

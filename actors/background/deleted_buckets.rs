@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cartwheel::background::StepReport;
+use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::keyspace::Keyspace;
+use cartwheel::listing::runs_of;
 use cartwheel::message::client::JobKind;
-use cartwheel::store::{Range, successor};
+use cartwheel::store::{Range, SliceId, successor};
 
 use super::context::NodeContext;
 use super::local_records::LocalRecords;
@@ -18,7 +20,7 @@ const SWEEP_AFTER: Duration = Duration::from_secs(2);
 /// The longest pause before a sweep is repeated: a damaged table fails every sweep.
 const SWEEP_AGAIN_MAX: Duration = Duration::from_secs(600);
 
-/// Reads the whole store once after each deletion, or after several deletions together.
+/// Discards the records after each deletion, or after several deletions together.
 pub async fn sweep_deleted_buckets(node: Arc<NodeContext>) {
     let mut pause = SWEEP_AFTER;
     loop {
@@ -47,10 +49,25 @@ struct Sweep<'a>(&'a NodeContext);
 impl Sweep<'_> {
     /// Returns whether every record was read, and every discard has succeeded; `None` if the job is paused.
     async fn sweep(self) -> Option<bool> {
+        let (ring, mut is_whole) = (self.0.ring(), true);
+        for partition in (0..=u16::MAX).take(ring.layout().partitions()).map(PartitionId) {
+            let any_slice = SliceId { partition, keyspace: Keyspace(0) };
+            let stored = self.0.shards.at_replica(any_slice, move |at| at.machine.sizes().buckets_in(partition)).await;
+            // A bucket without values is left out: the job `gc` discards its tombstones.
+            for (keyspace, bucket) in stored.inspect_err(|_| is_whole = false).unwrap_or_default() {
+                if ring.is_deleted(bucket) {
+                    is_whole &= self.sweep_slice(SliceId { partition, keyspace }, bucket).await?;
+                }
+            }
+        }
+        Some(is_whole)
+    }
+
+    /// Like [`Self::sweep`], for the Merkle leaves of one slice that may have records of a bucket.
+    async fn sweep_slice(self, slice: SliceId, bucket: BucketId) -> Option<bool> {
+        let buckets = self.0.shards.read_buckets(slice).await;
         let mut is_whole = true;
-        for partition in (0..=u16::MAX).take(1 << self.0.partition_bits()) {
-            let [high, low] = partition.to_be_bytes();
-            let (mut from, until) = (Bytes::from(vec![high, low]), Bytes::from(vec![high, low, u8::MAX]));
+        for (mut from, until, _leaves) in runs_of(bucket, slice, &buckets, self.0.partition_bits()) {
             loop {
                 let permit = self.0.scheduler.admit(JobKind::Cleanup).await.ok()?;
                 let range = Range::of_records(from, until.clone(), usize::MAX, page_bytes(permit.grant));

@@ -3,7 +3,9 @@
 //! ```text
 //!   owner ── TreeRoots ───► peer      which slices differ
 //!         ── TreeChildren ►           … which quarter of them, down to the leaves
-//!         ── RecordsPull ─►           the records there that this node lacks
+//!         ── KeyLogRead ──►           which keys of large leaves have changed
+//!         ── KeysPull ────►           their records
+//!         ── RecordsPull ─►           the records that this node lacks in all other leaves
 //!   replica ◄── merges ──
 //! ```
 
@@ -18,6 +20,7 @@ use cartwheel::key::shard_of;
 use cartwheel::layout::View;
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::{JobKind, RequestError};
+use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found, PullError};
@@ -27,6 +30,7 @@ use cartwheel::transfer::{PageError, Rebalance};
 use cartwheel::version::Origin;
 
 use super::NodeContext;
+use super::key_pulls::KeyPulls;
 use super::record_pulls::Pulled;
 use super::record_pulls::RecordPulls;
 use super::recovery::Fences;
@@ -204,6 +208,11 @@ impl Exchanges<'_> {
             self.check_conditions(began_in)?;
             match exchange.descent.next(permit.grant.size.into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, exchange).await?,
+                Found::Logged(slice, leaves) => {
+                    // The comparison takes steps of its own.
+                    drop(permit);
+                    KeyPulls(self.0).pull_logged((kind, peer), (slice, leaves), exchange, found).await?;
+                }
                 Found::Records(nodes) => {
                     self.check_disk(nodes.iter().map(|node| node.slice))?;
                     found.nodes += nodes.len() as u64;
@@ -298,6 +307,9 @@ impl Exchanges<'_> {
         let here = read.into_iter().flat_map(|read| read.slices);
         let mut exchange = Exchange::new(there, here.collect(), origins);
         exchange.includes_queued = age.is_none();
+        if self.0.ring().active_version() >= VERSION_OF_1_2 {
+            exchange.use_key_logs(self.0.config.key_log_records_min);
+        }
         Ok(exchange)
     }
 

@@ -9,18 +9,16 @@ use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, ResponseFuture, Supervised,
     WrapFuture,
 };
-use bytes::Bytes;
 use cartwheel::background::{Delivered, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
 use cartwheel::gc::{Collector, KeptTombstone};
-use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait};
 use cartwheel::node::NodeId;
 use cartwheel::repair::Exchanged;
 use cartwheel::replica::Action;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Range, SliceId, StoredKey, successor};
+use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::Moment;
 use cartwheel::version::{Origin, Record};
 
@@ -72,6 +70,7 @@ impl GcActor {
         let ring = self.node.ring();
         if self.collector.follow(&ring, self.node.members.current().list()) {
             self.node.published.gc_watermark.replace(self.collector.watermark().clone());
+            self.node.published.gc_passed.replace(self.collector.rounds.passed());
         }
         ring
     }
@@ -123,6 +122,7 @@ impl Handler<ExchangeEnded> for GcActor {
         {
             Exchanges(&self.node).join_clocks(&round.closed, &round.own_origins);
             self.node.published.gc_watermark.replace(self.collector.watermark().clone());
+            self.node.published.gc_passed.replace(self.collector.rounds.passed());
             self.node.shards.forget_origins(round.oldest_open);
             if let Some(generation) = round.next_generation {
                 self.node.rebuild.begin_generation(generation);
@@ -193,7 +193,7 @@ impl Purges<'_> {
         let ring = self.0.shards.unknown.buckets.ring_of(bucket).await?;
         let target = ring.locate(bucket, key)?;
         let (node, slice) = (self.0.node, target.stored.slice());
-        let stored = self.stored_record(&target.stored).await?;
+        let stored = self.0.reader.record(target.stored.as_bytes().clone()).await?.unwrap_or_default();
         let record = Record::decode(&stored).ok();
         let record = record.filter(|record| record.is_tombstone() && target.owners().contains(&node));
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter();
@@ -206,12 +206,5 @@ impl Purges<'_> {
             history: record.history().clone(),
             retention_left_ms: tombstone_wait(&ring, &target.stored, &stored, self.0.cluster_clock.now()),
         }))
-    }
-
-    /// Reads the record of a key; empty if there is none.
-    async fn stored_record(self, key: &StoredKey) -> Result<Bytes, RequestError> {
-        let range = Range::of_records(key.as_bytes().clone(), successor(key.as_bytes()), 1, RANGE_BYTES_MAX);
-        let entry = self.0.reader.read(range).await?.entries.pop();
-        Ok(entry.unwrap_or_default().1)
     }
 }

@@ -9,7 +9,7 @@ use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, BulkStep, Command, ReplicaError};
-use cartwheel::store::{Durability, Range, SliceId, StoredKey, Table, successor};
+use cartwheel::store::{Durability, Family, Peek, Range, SliceId, StoredKey, Table};
 use cartwheel::transfer::NewTable;
 use cartwheel::version::ConflictRule;
 use tokio::sync::{mpsc, oneshot};
@@ -38,19 +38,18 @@ impl Ingestion<'_> {
 
     /// Stores the records whose keys have no local record, durably. Returns their number.
     pub(super) async fn ingest(self, slice: SliceId, mut records: NewTable) -> Result<u32, RequestError> {
-        let Some((mut from, until)) = records.range() else {
+        let Some((from, until)) = records.range() else {
             return Ok(0);
         };
         let hold = Hold::take(self.0, slice, (from.clone(), until.clone())).await?;
-        loop {
-            let range = Range::of_records(from, until.clone(), usize::MAX, RANGE_BYTES_MAX);
-            // Client requests for the held keys wait meanwhile.
-            let local = self.0.reader.foreground().read(range).await?;
-            records.leave_out(&local.entries);
-            match local.entries.last() {
-                Some((last, _)) if !local.whole => from = successor(last),
-                _ => break,
-            }
+        // Client requests for the held keys wait meanwhile.
+        let local =
+            self.0.reader.foreground().read(Range::of_records(from, until, usize::MAX, RANGE_BYTES_MAX)).await?;
+        records.leave_out(&local.entries);
+        if let Some((last, _)) = local.entries.last().filter(|_| !local.whole) {
+            // The records of one bucket may lie between any number of records of others.
+            let stored = self.stored_among(records.keys_after(last)).await?;
+            records.leave_out(&stored);
         }
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
         let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.0.ring());
@@ -60,6 +59,25 @@ impl Ingestion<'_> {
         let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
         if stored > 0 {
             hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?))).await?;
+        }
+        Ok(stored)
+    }
+
+    /// Those of these keys that have a local record, each with an empty value. The filters answer for most others.
+    async fn stored_among(self, keys: Vec<Bytes>) -> Result<Vec<(Bytes, Bytes)>, RequestError> {
+        let store = self.0.store.upgrade().ok_or(RequestError::Restarted { node: self.0.node })?;
+        let mut stored = Vec::new();
+        for key in keys {
+            let is_stored = match store.peek(Family::Objects, &key) {
+                Ok(Peek::Absent) => false,
+                Ok(Peek::Found(_)) => true,
+                Ok(Peek::NotInMemory) | Err(_) => self.0.reader.record(key.clone()).await?.is_some(),
+            };
+            if is_stored {
+                stored.push((key, Bytes::new()));
+            }
+            // Lets the shard of this thread run now and then.
+            tokio::task::coop::consume_budget().await;
         }
         Ok(stored)
     }

@@ -6,13 +6,15 @@
 //! | hints | `hint_store.rs` | `src/hints/` |
 //! | cleanup | `cleanup.rs`, `deleted_buckets.rs` | `src/transfer/cleanup.rs` |
 //! | repair | `anti_entropy.rs`, `catch_up.rs` | `src/repair/`, `src/register/catch_up.rs` |
-//! | gc | `gc.rs`, `expiry.rs`, `trim.rs` | `src/gc/` |
+//! | gc | `gc.rs`, `tombstones.rs`, `expiry.rs`, `trim.rs` | `src/gc/` |
 //! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
+//! | compaction | `compaction.rs` | `src/background/compaction.rs` |
 
 mod anti_entropy;
 mod bucket_sizes;
 mod catch_up;
 mod cleanup;
+mod compaction;
 mod context;
 mod dedup_backfill;
 mod deleted_buckets;
@@ -22,6 +24,7 @@ mod expiry;
 mod gc;
 mod hint_store;
 mod ingestion;
+mod key_pulls;
 mod local_records;
 mod record_pulls;
 mod recovery;
@@ -30,6 +33,7 @@ mod scheduler;
 mod scrub;
 mod slice_pages;
 mod streams;
+mod tombstones;
 mod transfer;
 mod trees;
 mod trim;
@@ -39,9 +43,12 @@ use std::sync::Arc;
 
 use cartwheel::message::client::BucketSizes;
 use cartwheel::message::register::{DedupHistoryPull, OutcomePull, PromisesRaise};
-use cartwheel::message::tree::{RecordsPull, SizesQuery, SizesShared, SliceClocksQuery, TreeChildren, TreeRoots};
+use cartwheel::message::tree::{
+    KeysPull, RecordsPull, SizesQuery, SizesShared, SliceClocksQuery, TreeChildren, TreeRoots,
+};
 
 use crate::bridge::Router;
+use key_pulls::KeyPulls;
 use record_pulls::RecordPulls;
 use trees::Trees;
 
@@ -49,6 +56,7 @@ pub use anti_entropy::AntiEntropyActor;
 pub use bucket_sizes::{partition_bytes, publish_sizes};
 pub use catch_up::catch_up;
 pub use cleanup::cleanup;
+pub use compaction::compact;
 pub use context::JobActor;
 pub use context::{NodeContext, Published};
 pub use dedup_backfill::backfill_dedup_histories;
@@ -60,6 +68,7 @@ pub use recovery::recover;
 pub use release::release_slices;
 pub use scheduler::{Permit, SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
+pub use tombstones::purge_tombstones;
 pub use transfer::TransferActor;
 pub use trim::trim;
 
@@ -69,6 +78,7 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, children: TreeChildren| Trees(&node).children(children.nodes).await);
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
+    node.route(router, async |node, pull: KeysPull| KeyPulls(&node).keys_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
     node.route(router, async |node, pull: DedupHistoryPull| dedup_backfill::page(&node, pull).await);
     node.route(router, async |node, pull: OutcomePull| dedup_backfill::outcome(&node, pull).await);

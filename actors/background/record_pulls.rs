@@ -26,15 +26,15 @@ pub(super) struct Pulled {
     /// The number of local records read.
     pub(super) compared: u64,
     /// The bytes of the records that the peer has sent.
-    bytes: u64,
+    pub(super) bytes: u64,
     /// The peer's counts of answered and of slow client requests, if the peer was asked for records.
-    requests: Option<(u64, u64)>,
+    pub(super) requests: Option<(u64, u64)>,
     /// Whether the peer could read and send all requested records.
-    is_whole: bool,
+    pub(super) is_whole: bool,
 }
 
 impl Pulled {
-    fn nothing() -> Self {
+    pub(super) fn nothing() -> Self {
         Self { merged: Delivered::default(), compared: 0, bytes: 0, requests: None, is_whole: true }
     }
 
@@ -203,7 +203,13 @@ impl RecordPulls<'_> {
     }
 
     /// Merges records of a peer into the replicas, and waits until the records are written.
-    async fn merge(self, peer: NodeId, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange, pulled: &mut Pulled) {
+    pub(super) async fn merge(
+        self,
+        peer: NodeId,
+        mut records: Vec<(Bytes, Bytes)>,
+        exchange: &Exchange,
+        pulled: &mut Pulled,
+    ) {
         let bucket = |key: &Bytes| Some(StoredKey::parse(key.clone()).ok()?.bucket());
         let gone = LocalRecords(self.0).gone(records.iter().filter_map(|(key, _)| bucket(key)), Some(peer)).await;
         records.retain(|(key, _)| bucket(key).is_none_or(|bucket| !gone.contains(&bucket)));

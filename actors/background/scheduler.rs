@@ -9,7 +9,7 @@ use cartwheel::message::client::{JobKind, Jobs, JobsDescription, RequestError};
 use tokio::sync::oneshot;
 
 use crate::bridge::Call;
-use crate::runtime::post;
+use crate::runtime::{StoreRebuild, post};
 use crate::shard::ShardDispatcher;
 
 /// The polling interval of a job that waits for `jobs resume`.
@@ -19,6 +19,7 @@ type Waiter = oneshot::Sender<Result<Permit, Paused>>;
 
 pub struct SchedulerActor {
     shards: Arc<ShardDispatcher>,
+    rebuild: Arc<StoreRebuild>,
     scheduler: Scheduler<Waiter>,
     timer: Option<SpawnHandle>,
 }
@@ -41,6 +42,7 @@ enum Input {
     Finish(u64, Option<StepReport>),
     Progress(JobKind, JobProgress),
     WaitsFor(JobKind, Option<String>),
+    StoreBytes(u64),
 }
 
 impl SchedulerHandle {
@@ -66,6 +68,11 @@ impl SchedulerHandle {
         post(&self.0, Input::WaitsFor(kind, waits_for));
     }
 
+    /// Sets the estimated size of all records, on which the rate of the scrub depends.
+    pub fn set_store_bytes(&self, bytes: u64) {
+        post(&self.0, Input::StoreBytes(bytes));
+    }
+
     pub fn set_idle(&self, kind: JobKind) {
         self.set_progress(kind, JobProgress::default());
         self.set_wait(kind, None);
@@ -86,8 +93,8 @@ impl Drop for Permit {
 }
 
 impl SchedulerActor {
-    pub fn new(shards: Arc<ShardDispatcher>, scrub_bytes_per_second: u64) -> Self {
-        Self { shards, scheduler: Scheduler::new(scrub_bytes_per_second), timer: None }
+    pub fn new(shards: Arc<ShardDispatcher>, rebuild: Arc<StoreRebuild>, scrub_bytes_per_second: u64) -> Self {
+        Self { shards, rebuild, scheduler: Scheduler::new(scrub_bytes_per_second), timer: None }
     }
 
     fn dispatch(&mut self, context: &mut Context<Self>) {
@@ -132,6 +139,7 @@ impl Handler<Input> for SchedulerActor {
                 self.scheduler.finish(step, report, local, now);
             }
             Input::Progress(kind, progress) => return self.scheduler.set_progress(kind, progress),
+            Input::StoreBytes(bytes) => self.scheduler.set_store_bytes(bytes),
             Input::WaitsFor(kind, waits_for) => return self.scheduler.set_wait(kind, waits_for),
         }
         self.dispatch(context);
@@ -144,11 +152,13 @@ impl Handler<Call<Jobs>> for SchedulerActor {
     fn handle(&mut self, _: Call<Jobs>, context: &mut Self::Context) -> Self::Result {
         self.dispatch(context);
         let now = self.shards.clock.now();
-        let kinds = JobKind::ALL.into_iter().filter(|kind| *kind != JobKind::Index);
+        let kinds = JobKind::ALL.into_iter().filter(|kind| kind.is_of_version_1());
         Ok(JobsDescription {
             node: self.shards.node,
             jobs: kinds.map(|kind| self.scheduler.describe(kind, now)).collect(),
             index: Some(self.scheduler.describe(JobKind::Index, now)),
+            compaction: Some(self.scheduler.describe(JobKind::Compaction, now)),
+            erased_before_ms: self.rebuild.compaction().and_then(|state| state.erased_before).map(|time| time.0),
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cartwheel::background::ClientLoad;
 use cartwheel::key::PartitionId;
 use cartwheel::keyspace::Keyspace;
@@ -9,21 +10,27 @@ use cartwheel::layout::Placement;
 use cartwheel::merkle::{LEAVES, TreeNode};
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    RequestError, SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten,
+    KeyLogPage, KeyLogRead, RequestError, SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten,
 };
+use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::NodeId;
-use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
+use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
 use cartwheel::transfer::{NewTable, Page};
 
 use super::context::NodeContext;
 use super::ingestion::Ingestion;
+use super::key_pulls::KeyPulls;
 use crate::bridge::Router;
 
 pub(super) fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, read: SliceRead| SlicePages(&node).slice_page(read).await);
+    node.route(router, async |node, read: KeyLogRead| SlicePages(&node).key_log_page(read).await);
     node.route(router, async |node, leaves: SliceLeaves| SlicePages(&node).slice_sums(leaves).await);
     node.route(router, async |node, write: SliceWrite| SlicePages(&node).slice_write(write).await);
 }
+
+/// Stored keys with their records.
+type Entries = Vec<(Bytes, Bytes)>;
 
 #[derive(Clone, Copy)]
 struct SlicePages<'a>(&'a NodeContext);
@@ -32,16 +39,43 @@ impl SlicePages<'_> {
     async fn slice_page(self, request: SliceRead) -> Result<SlicePage, RequestError> {
         let slice = self.slice(request.partition, request.n, request.keyspace)?;
         self.check_complete(slice)?;
-        let read = self.0.reader.read(Page::range(&request, self.0.partition_bits())).await?;
+        let (entries, through) = if request.keys.is_empty() {
+            let read = self.0.reader.read(Page::range(&request, self.0.partition_bits())).await?;
+            let last = read.entries.last().filter(|_| !read.whole).map(|(key, _)| key.clone());
+            (read.entries, last)
+        } else {
+            self.read_keys(slice, request.keys).await?
+        };
         // Cleanup may have dropped the slice before the read.
         self.check_complete(slice)?;
-        let last = read.entries.last().filter(|_| !read.whole);
         let ClientLoad { answered, slow } = self.0.shards.client_load();
         Ok(SlicePage {
-            records: Page::pack(&read.entries),
-            through: last.map(|(key, _)| key.clone()).unwrap_or_default(),
+            records: Page::pack(&entries),
+            through: through.unwrap_or_default(),
             requests: (answered, slow),
         })
+    }
+
+    /// The records of the first keys, and the last of these keys unless it is the last of all.
+    async fn read_keys(self, slice: SliceId, keys: Vec<Bytes>) -> Result<(Entries, Option<Bytes>), RequestError> {
+        self.0.ring().require_version(VERSION_OF_1_2, "the read of a slice by keys")?;
+        let (from, until) = StoredKey::range_of(slice);
+        if keys.iter().any(|key| *key < from || *key >= until) {
+            let cause = format!("a key is outside partition {} of the keyspace {}", slice.partition.0, slice.keyspace);
+            return Err(RequestError::Malformed { kind: SliceRead::KIND.0, cause });
+        }
+        let records = self.0.reader.records(&keys).await?;
+        let through = if records.len() < keys.len() { keys[..records.len()].last().cloned() } else { None };
+        let entries = keys.into_iter().zip(records).filter_map(|(key, record)| Some((key, record?)));
+        Ok((entries.collect(), through))
+    }
+
+    async fn key_log_page(self, request: KeyLogRead) -> Result<KeyLogPage, RequestError> {
+        let slice = SliceId { partition: PartitionId(request.partition), keyspace: request.keyspace };
+        self.check_complete(slice)?;
+        let page = KeyPulls(self.0).key_log_page(slice, request).await?;
+        self.check_complete(slice)?;
+        Ok(page)
     }
 
     async fn slice_sums(self, request: SliceLeaves) -> Result<SliceSums, RequestError> {

@@ -162,6 +162,7 @@ impl Transfer<'_> {
             leaves: (0, LEAVES),
             after: position.after.clone(),
             bytes_max: page_bytes(permit.grant) as u32,
+            keys: Vec::new(),
         };
         let page: SlicePage = self.node.peers.call_within(source, read, REPLY_TIMEOUT).await?;
         let records = Page::unpack(&page.records, slice, self.node.partition_bits())?;

@@ -12,8 +12,8 @@ use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor,
-    backfill_dedup_histories, catch_up, cleanup, expire, publish_sizes, recover, release_slices, scrub,
-    sweep_deleted_buckets, trim,
+    backfill_dedup_histories, catch_up, cleanup, compact, expire, publish_sizes, purge_tombstones, recover,
+    release_slices, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
@@ -56,7 +56,8 @@ impl NodeParts {
 
         let (node, gc) = (|| Arc::clone(&self.background), mailboxes.gc.address());
         let scrub_rate = self.background.config.scrub_bytes_per_second;
-        let scheduler = SchedulerActor::new(Arc::clone(&self.services.shards), scrub_rate);
+        let scheduler =
+            SchedulerActor::new(Arc::clone(&self.services.shards), Arc::clone(&self.services.rebuild), scrub_rate);
         supervision.start("scheduler", mailboxes.scheduler, scheduler);
         supervision.start("transfer", Mailbox::new(), TransferActor::new(node()));
         supervision.start("hint store", mailboxes.hints, HintStoreActor::new(node()));
@@ -74,6 +75,9 @@ impl NodeParts {
         let tails = Arc::clone(&self.tails);
         self.start_job("tails", move |node| Arc::clone(&tails).run(node));
         self.start_job("log ends", inherit_log_ends);
+        self.start_job("compaction", compact);
+        let collector = gc.clone();
+        self.start_job("tombstones", move |node| purge_tombstones(node, collector.clone()));
         self.start_job("scrub", move |node| scrub(node, gc.clone()));
         Ok(())
     }
@@ -168,6 +172,7 @@ impl NodeParts {
             delays: Arc::clone(&self.services.shards.monitor.delays[shard.index()]),
             large_records: Arc::clone(&self.services.shards.large_records),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
+            key_log_records_min: config.repair.key_log_records_min,
             ring: self.ring.clone(),
             hint_quota: self.background.published.hint_quota.clone(),
             gc_watermark: self.background.published.gc_watermark.clone(),

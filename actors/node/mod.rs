@@ -30,6 +30,7 @@ use crate::extension::{Extension, Registered};
 use crate::runtime::read_metadata;
 use crate::runtime::{Listener, Mailbox, Runtime};
 use crate::server::{Drain, Gateway, Stage, accept_frames};
+use crate::shard::ShardDispatcher;
 use crate::supervision::Supervision;
 use parts::{Mailboxes, NodeParts};
 
@@ -73,6 +74,7 @@ pub struct Node {
     pub gateway: Gateway,
     decommission: Decommission,
     drain: Arc<Drain>,
+    shards: Arc<ShardDispatcher>,
     runtime: Runtime,
 }
 
@@ -106,6 +108,7 @@ impl Node {
         if sessions > 0 {
             tracing::warn!(sessions, "the node stops although connections have requests in flight");
         }
+        self.shards.write_key_logs().await;
     }
 
     /// Stops the threads of all shards and extensions, without waiting for them to exit. All connections close too.
@@ -196,6 +199,7 @@ impl Starting {
         Node {
             gateway,
             drain: Arc::clone(&parts.services.drain),
+            shards: Arc::clone(&parts.services.shards),
             client_address,
             bridge_address,
             supervision: parts.supervision,

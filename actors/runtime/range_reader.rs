@@ -1,16 +1,21 @@
-//! The actor that reads ranges of this node's store.
+//! The actor that reads ranges and single records of this node's store.
 //!
 //! The actor reads one range at a time, so that another reader thread stays free for the shards, except while shards
 //! load their Merkle trees. Client requests have priority over background jobs. A restart fails the queued requests.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
+use bytes::Bytes;
+use cartwheel::limits::{KEYS_PER_READ_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::store::{Completion, CompletionSink, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket};
+use cartwheel::store::{
+    Completion, CompletionSink, Family, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket,
+};
+use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::oneshot;
 
 use super::mailbox::post;
@@ -18,12 +23,17 @@ use super::mailbox::post;
 /// The shard id under which this actor uses the store. No real shard has this id.
 const READER_SHARD: ShardId = ShardId(u16::MAX - 1);
 
+/// The single records that one caller reads at a time, from a disk that clients share.
+const RECORDS_AT_ONCE: usize = 4;
+
 pub struct RangeReader {
     node: NodeId,
     store: Arc<dyn ReplicaStore>,
     in_flight: Option<(Ticket, Waiting)>,
     for_clients: VecDeque<Waiting>,
     for_jobs: VecDeque<Waiting>,
+    /// The reads of single records in flight. Each job has only a few.
+    loads: BTreeMap<Ticket, oneshot::Sender<Result<Option<Bytes>, StoreError>>>,
     next_ticket: u64,
 }
 
@@ -35,7 +45,15 @@ struct Waiting {
 
 impl RangeReader {
     pub fn new(node: NodeId, store: Arc<dyn ReplicaStore>) -> Self {
-        Self { node, store, in_flight: None, for_clients: VecDeque::new(), for_jobs: VecDeque::new(), next_ticket: 1 }
+        Self {
+            node,
+            store,
+            in_flight: None,
+            for_clients: VecDeque::new(),
+            for_jobs: VecDeque::new(),
+            loads: BTreeMap::new(),
+            next_ticket: 1,
+        }
     }
 
     fn read_next(&mut self) {
@@ -80,6 +98,7 @@ impl Supervised for RangeReader {
         self.in_flight = None;
         self.for_clients.clear();
         self.for_jobs.clear();
+        self.loads.clear();
     }
 }
 
@@ -88,8 +107,15 @@ impl Handler<Completions> for RangeReader {
 
     fn handle(&mut self, Completions(completions): Completions, _: &mut Self::Context) {
         for completion in completions {
-            if let Completion::RangeLoaded { ticket, read } = completion {
-                self.reply(ticket, read);
+            match completion {
+                Completion::RangeLoaded { ticket, read } => self.reply(ticket, read),
+                Completion::Loaded { ticket, value } => {
+                    if let Some(reply) = self.loads.remove(&ticket) {
+                        // The sender may have stopped waiting.
+                        let _ = reply.send(value);
+                    }
+                }
+                Completion::Committed { .. } | Completion::Failed { .. } => {}
             }
         }
         self.read_next();
@@ -115,6 +141,52 @@ impl StoreReader {
         let read = self.actor.send(ReadRange { range, priority }).await;
         read.unwrap_or(Err(RequestError::Restarted { node }))
     }
+
+    /// Reads the record of a stored key, without checking it.
+    pub async fn record(&self, key: Bytes) -> Result<Option<Bytes>, RequestError> {
+        let read = self.actor.send(ReadRecord(key)).await;
+        read.unwrap_or(Err(RequestError::Restarted { node: self.node }))
+    }
+
+    /// Reads the records of the first keys: of at most `KEYS_PER_READ_MAX`, and until they reach `RANGE_BYTES_MAX`.
+    pub async fn records(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, RequestError> {
+        let keys = keys.iter().take(KEYS_PER_READ_MAX).cloned();
+        let mut reads = stream::iter(keys).map(|key| self.record(key)).buffered(RECORDS_AT_ONCE);
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while bytes < RANGE_BYTES_MAX
+            && let Some(record) = reads.try_next().await?
+        {
+            let len = record.as_ref().map_or(0, Bytes::len);
+            // A reply has room for one record of any size, but not for others beside it.
+            if len > RANGE_BYTES_MAX && bytes > 0 {
+                break;
+            }
+            bytes += len;
+            records.push(record);
+        }
+        Ok(records)
+    }
+}
+
+#[derive(Message)]
+#[rtype(result = "Result<Option<Bytes>, RequestError>")]
+struct ReadRecord(Bytes);
+
+impl Handler<ReadRecord> for RangeReader {
+    type Result = ResponseFuture<Result<Option<Bytes>, RequestError>>;
+
+    fn handle(&mut self, ReadRecord(key): ReadRecord, _: &mut Self::Context) -> Self::Result {
+        let ((reply, read), ticket) = (oneshot::channel(), Ticket(self.next_ticket));
+        self.next_ticket += 1;
+        self.loads.insert(ticket, reply);
+        self.store.load(READER_SHARD, ticket, Family::Objects, key);
+        Box::pin(outcome(self.node, read))
+    }
+}
+
+async fn outcome<T>(node: NodeId, read: oneshot::Receiver<Result<T, StoreError>>) -> Result<T, RequestError> {
+    let read = read.await.map_err(|_| RequestError::Restarted { node })?;
+    read.map_err(|error| RequestError::StoreFailed { node, cause: error.to_string() })
 }
 
 #[derive(Message)]
@@ -135,16 +207,10 @@ impl Handler<ReadRange> for RangeReader {
         };
         queue.push_back(Waiting { range, priority, reply });
         self.read_next();
-        let node = self.node;
-        Box::pin(async move {
-            let read = read.await.map_err(|_| RequestError::Restarted { node })?;
-            read.map_err(|error| {
-                let cause = error.to_string();
-                RequestError::StoreFailed { node, cause }
-            })
-        })
+        Box::pin(outcome(self.node, read))
     }
 }
+
 /// Completed reads and writes, in the order in which the store has completed them.
 #[derive(Message)]
 #[rtype(result = "()")]

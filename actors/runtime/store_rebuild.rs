@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
+use cartwheel::background::Compaction;
 use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::{CopyCheck, CopyError, Greeting};
@@ -112,6 +113,14 @@ impl StoreRebuild {
 
     pub fn set_swept(&self, swept: Option<BucketId>) {
         self.completeness.lock().store_state.swept = swept;
+    }
+
+    pub fn compaction(&self) -> Option<Compaction> {
+        self.completeness.lock().store_state.compaction
+    }
+
+    pub fn set_compaction(&self, compaction: Compaction) {
+        self.completeness.lock().store_state.compaction = Some(compaction);
     }
 
     pub fn released_epoch(&self) -> Option<u64> {

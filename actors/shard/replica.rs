@@ -16,6 +16,7 @@ use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
 use cartwheel::key::shard_of;
 use cartwheel::merkle::{Forest, LeafLoad};
+use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::message::register::AcceptorRequest;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::register::Promises;
@@ -60,6 +61,8 @@ pub struct ReplicaParts {
     pub secret: ContextSecret,
     /// The capacity of the record cache in bytes.
     pub cache_bytes: usize,
+    /// The records from which a slice has a key log.
+    pub key_log_records_min: u32,
     /// The ring, for the epoch and phase that replies carry.
     pub ring: Snapshot<Ring>,
     /// The quota for further hints.
@@ -194,7 +197,11 @@ impl ReplicaActor {
             None => self.machine.update_hints(now, &self.parts.hint_quota.read()),
         }
         self.parts.gc_watermark.update(self.machine.gc_watermark_mut());
-        let (writer, ring) = (self.machine.log_writer(), self.parts.ring.read());
+        let ring = self.parts.ring.read();
+        if ring.active_version() >= VERSION_OF_1_2 {
+            self.machine.enable_version_3(self.parts.key_log_records_min);
+        }
+        let writer = self.machine.log_writer();
         if !Arc::ptr_eq(&writer.buckets, ring.feeds()) {
             writer.buckets = Arc::clone(ring.feeds());
         }

@@ -92,6 +92,12 @@ impl ShardDispatcher {
         Ok(all)
     }
 
+    /// Writes the changes that the key logs have only in memory. A replica that is starting has none.
+    pub async fn write_key_logs(&self) {
+        let slices = self.ring.current().slices_of(self.node, self.node);
+        let _ = self.at_replicas(slices, |slice| *slice, |at, own| at.machine.write_key_logs(&own, at.effects)).await;
+    }
+
     /// Writes entries that belong to no record. Fails while the first replica is starting.
     pub async fn write_entries(&self, entries: Batch) -> Result<(), RequestError> {
         let written = self.replicas[0].send(Run(Box::new(|at| at.machine.write_entries(entries, at.effects)))).await;

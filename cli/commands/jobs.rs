@@ -17,8 +17,9 @@ use crate::output::{self, Format};
 ///
 /// The jobs, by priority: rebuild (of a lost store), hints (hinted handoff), rebalance (after a bootstrap or a
 /// decommission), cleanup (of partitions that a node no longer owns), repair (anti-entropy), gc (tombstone garbage
-/// collection), scrub (checksums), index (backfill and repair of DynamoDB indexes). A pause or a rate limit applies to
-/// all nodes, also after restarts and on nodes that join later. Changing either needs a majority of the members.
+/// collection), scrub (checksums), index (backfill and repair of DynamoDB indexes), compaction (after an upgrade, and for
+/// `cartwheel erase`). A pause or a rate limit applies to all nodes,
+/// also after restarts and on nodes that join later. Changing either needs a majority of the members.
 #[derive(Debug, Args)]
 pub struct Jobs {
     #[command(subcommand)]
@@ -81,7 +82,7 @@ impl Jobs {
             }
             let mut members = members::ask_each_and_joining(target, async |client: Client| client.jobs().await).await?;
             for node in members.iter_mut().flat_map(|member| &mut member.reply) {
-                node.jobs.extend(node.index.take());
+                node.jobs.extend(node.index.take().into_iter().chain(node.compaction.take()));
                 node.jobs.retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
             }
             Ok(output::show(format, &members, |members| as_text(members, self.all || change.is_some()))?)

@@ -11,6 +11,7 @@ mod counter;
 mod counters;
 mod delete;
 mod dev;
+mod erase;
 mod expire;
 mod explain;
 mod export;
@@ -74,6 +75,7 @@ pub enum Command {
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
     Repair(OnCluster<repair::Repair>),
+    Erase(OnCluster<erase::Erase>),
     Ring(OnCluster<ring::Ring>),
     Cluster(OnCluster<cluster::Cluster>),
     User(OnCluster<user::User>),
@@ -113,6 +115,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Top(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),
+        Command::Erase(on) => on.command.run(&on.target, format),
         Command::Repair(on) => on.command.run(&on.target, format),
         Command::Ring(on) => on.command.run(&on.target, format),
         Command::Cluster(on) => on.command.run(&on.target, format),

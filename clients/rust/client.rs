@@ -15,6 +15,7 @@ use cartwheel_wire::message::client::{
     RepairNow, RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange,
     UserDescription, UserEdit, UserList,
 };
+use cartwheel_wire::message::client::{Erase, Erasure};
 use cartwheel_wire::node::{ClusterId, NodeId};
 use cartwheel_wire::version::RequestId;
 
@@ -146,6 +147,13 @@ impl Client {
     /// join later. A majority of the members must be up.
     pub async fn change_jobs(&self, kind: JobKind, change: JobChange) -> Result<JobsDescription, Error> {
         self.ask(&JobsChange { kind, change, request: self.command_id() }).await
+    }
+
+    /// Makes every node remove from its files the values that were deleted or replaced until now, and returns at once.
+    /// A node has done so once its [`JobsDescription::erased_before_ms`] reaches the returned time. A majority of the
+    /// members must be up.
+    pub async fn erase(&self) -> Result<Erasure, Error> {
+        self.ask(&Erase { request: self.command_id() }).await
     }
 
     /// Lists all users; none in a cluster without TLS.

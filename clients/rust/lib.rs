@@ -158,8 +158,8 @@ pub use cartwheel_wire::message::client::{
     PlanWarning, PlannedLayout, RebuildStatus, Sibling, StagedChange,
 };
 pub use cartwheel_wire::message::client::{
-    CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner, JobChange,
-    JobDescription, JobKind, JobState, JobsDescription, Located, MemberDescription, PeerRepair, PeerStatus,
+    CountersDescription, Erasure, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner,
+    JobChange, JobDescription, JobKind, JobState, JobsDescription, Located, MemberDescription, PeerRepair, PeerStatus,
     RepairDescription, RequestError, RingDescription, ShardStatus, SliceProof, StatusDescription, TombstoneDescription,
     TombstoneWait,
 };

@@ -1,5 +1,6 @@
 //! The scheduler and the throttle of all background jobs (the Dynamo paper, 6.5).
 
+mod compaction;
 mod concurrency;
 mod expiry_scan;
 mod job;
@@ -7,6 +8,7 @@ mod rate;
 mod scheduler;
 mod throttle;
 
+pub use compaction::{Compaction, CompactionPhase};
 pub use concurrency::RemoteLoad;
 pub use concurrency::{ClientLoad, ConcurrencyLimit, Delivered};
 pub use expiry_scan::{ExpiryEntries, ExpiryScan};

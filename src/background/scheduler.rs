@@ -21,6 +21,9 @@ const STEPS_MAX_UNDER_LOAD: usize = 2;
 /// scheduler also notices changed settings within this time.
 const OVERDUE_AFTER: Duration = Duration::from_millis(250);
 
+/// The scrub goes faster if a pass would take longer. With the delays under client load, a pass then ends in two weeks.
+const SCRUB_PASS_MAX: Duration = Duration::from_secs(13 * 24 * 3600);
+
 /// A job counts as running for this long after a step.
 const RUNNING_FOR: Duration = Duration::from_secs(1);
 
@@ -46,6 +49,8 @@ pub struct Paused(pub JobKind);
 pub struct Scheduler<W> {
     settings: JobSettings,
     scrub_limit: Option<NonZeroU64>,
+    /// The estimated size of all records.
+    store_bytes: u64,
     jobs: [Job; JobKind::ALL.len()],
     /// The waiting jobs, ordered by priority and then by arrival.
     waiting: BTreeMap<(JobKind, u64), W>,
@@ -54,11 +59,12 @@ pub struct Scheduler<W> {
 }
 
 impl<W> Scheduler<W> {
-    /// `scrub_bytes_per_second` applies unless an operator has throttled the scrub.
+    /// `scrub_bytes_per_second` applies unless an operator has throttled the scrub, or a pass would take two weeks.
     pub fn new(scrub_bytes_per_second: u64) -> Self {
         Self {
             settings: JobSettings::default(),
             scrub_limit: NonZeroU64::new(scrub_bytes_per_second),
+            store_bytes: 0,
             jobs: Default::default(),
             waiting: BTreeMap::new(),
             running: BTreeMap::new(),
@@ -68,6 +74,11 @@ impl<W> Scheduler<W> {
 
     pub fn configure(&mut self, settings: &JobSettings) {
         self.settings.clone_from(settings);
+    }
+
+    /// Sets the estimated size of all records, on which the rate of the scrub depends.
+    pub fn set_store_bytes(&mut self, bytes: u64) {
+        self.store_bytes = bytes;
     }
 
     pub fn request(&mut self, kind: JobKind, waiter: W) {
@@ -162,8 +173,13 @@ impl<W> Scheduler<W> {
     }
 
     fn limit(&self, kind: JobKind) -> Option<NonZeroU64> {
-        let default = self.scrub_limit.filter(|_| kind == JobKind::Scrub);
-        self.settings.of(kind).limit.or(default)
+        match self.settings.of(kind).limit {
+            None if kind == JobKind::Scrub => {
+                let needed = NonZeroU64::new(self.store_bytes / SCRUB_PASS_MAX.as_secs());
+                self.scrub_limit.max(needed)
+            }
+            limit => limit,
+        }
     }
 
     pub fn describe(&self, kind: JobKind, now: Moment) -> JobDescription {

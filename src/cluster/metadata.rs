@@ -9,7 +9,9 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
+use crate::message::client::JobKind;
 use crate::message::client::{BucketEdit, JobsChange, RequestError};
+use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -143,8 +145,23 @@ impl Ring {
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
     pub fn with_jobs(&self, change: JobsChange) -> Result<Option<Epoch>, RequestError> {
+        if change.kind == JobKind::Compaction {
+            self.require_version(VERSION_OF_1_2, "the job `compaction`")?;
+        }
         let (epoch, jobs) = (&self.layout.state().epoch, self.job_settings().changed(change));
         Ok((jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs)))
+    }
+
+    /// The layout that requests an erasure of the deletes before `now`. Its time is later than that of the last
+    /// erasure, even if a clock was ahead then.
+    pub fn with_erasure(&self, now: WallTime) -> Epoch {
+        let before_ms = self.erase_before().map_or(now.0, |last| now.0.max(last.0 + 1));
+        self.layout.state().epoch.revised(|metadata| metadata.erase_before_ms = Some(before_ms))
+    }
+
+    /// The time of the last requested erasure.
+    pub fn erase_before(&self) -> Option<WallTime> {
+        self.layout.state().epoch.metadata.erase_before_ms.map(WallTime)
     }
 
     /// Checks that a majority of the members has saved this layout, so that any majority knows its buckets. During a

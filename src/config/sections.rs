@@ -247,6 +247,15 @@ pub struct RepairSection {
     #[doc(hidden)]
     #[serde(skip, default = "generation_origins")]
     pub generation_origins: u16,
+    /// The records from which a slice has a key log. Not a setting: only tests lower it.
+    #[doc(hidden)]
+    #[serde(skip, default = "key_log_records_min")]
+    pub key_log_records_min: u32,
+}
+
+/// Eight records for each Merkle leaf. A smaller leaf costs no more to read than the key log does.
+fn key_log_records_min() -> u32 {
+    8 * u32::from(crate::merkle::LEAVES)
 }
 
 fn generation_origins() -> u16 {

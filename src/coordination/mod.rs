@@ -47,6 +47,7 @@ mod write;
 
 pub use handoff::{Known, Missed};
 pub(crate) use linearizable::check_item;
+pub use linearizable::retry_window_ms;
 pub use machine::Coordinator;
 pub use options::CoordinatorOptions;
 pub use peers::PeerCredits;

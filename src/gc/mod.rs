@@ -9,6 +9,7 @@ mod copies;
 mod generations;
 mod origins;
 mod slice_clock;
+mod tombstone_scan;
 mod tombstones;
 mod watermark;
 
@@ -19,6 +20,7 @@ pub use copies::{CopyCheck, CopyError, Greeting, OutdatedStore};
 pub use generations::{GENERATION_ORIGINS, closable_before};
 pub use origins::OriginClosing;
 pub use slice_clock::SliceClock;
-pub(crate) use tombstones::is_below_watermark;
+pub use tombstone_scan::{TombstonePage, TombstoneScans};
+pub use tombstones::is_below_watermark;
 pub use tombstones::{GcRounds, KeptTombstone};
 pub use watermark::{SliceClocks, common_clock};

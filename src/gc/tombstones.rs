@@ -55,6 +55,9 @@ struct SliceRound {
     peers: SlicePeers,
     /// The floor at the start of the round, and the round's step; `None` until every owner has reported a clock.
     round: Option<(Arc<SliceClock>, RoundStep)>,
+    /// The start of `round`, and of the last round that has passed.
+    began: Moment,
+    passed: Option<Moment>,
 }
 
 #[derive(Debug)]
@@ -93,15 +96,15 @@ impl GcRounds {
         let mut former = std::mem::take(&mut self.slices);
         let mut void = BTreeSet::new();
         for (slice, peers) in slices {
-            let mut round = None;
+            let mut own = SliceRound { peers, round: None, began: Moment::default(), passed: None };
             if let Some(known) = former.remove(&slice) {
-                if (&known.peers.owners, known.peers.moves_in) == (&peers.owners, peers.moves_in) {
-                    round = known.round;
+                if (&known.peers.owners, known.peers.moves_in) == (&own.peers.owners, own.peers.moves_in) {
+                    own = SliceRound { peers: own.peers, ..known };
                 } else {
                     void.insert(slice);
                 }
             }
-            self.slices.insert(slice, SliceRound { peers, round });
+            self.slices.insert(slice, own);
         }
         void.extend(former.into_keys());
         let holders = BTreeSet::from_iter(self.slices.values().flat_map(|slice| &slice.peers.holders));
@@ -117,6 +120,12 @@ impl GcRounds {
         self.slices.keys().copied()
     }
 
+    /// For each slice that has passed a round, the start of the last such round. This node has every write of the slice
+    /// that was acknowledged before that time.
+    pub fn passed(&self) -> BTreeMap<SliceId, Moment> {
+        self.slices.iter().filter_map(|(slice, own)| Some((*slice, own.passed?))).collect()
+    }
+
     /// Advances each slice's round by a finished exchange, starts the missing rounds, and returns the ended ones.
     /// `began` must be after the end of the previous exchange.
     pub fn exchanged(&mut self, peer: NodeId, began: Moment, mut exchanged: Exchanged) -> EndedRounds {
@@ -124,7 +133,10 @@ impl GcRounds {
         for (slice, own) in &mut self.slices {
             match own.advance(*slice, peer, began, &exchanged) {
                 Outcome::Pending => {}
-                Outcome::Passed => ended.passed.extend(own.round.take().map(|(floor, _)| (*slice, floor))),
+                Outcome::Passed => {
+                    own.passed = Some(own.began);
+                    ended.passed.extend(own.round.take().map(|(floor, _)| (*slice, floor)));
+                }
                 Outcome::Failed => {
                     own.round = None;
                     ended.failed.insert(*slice);
@@ -140,6 +152,7 @@ impl GcRounds {
                 && let Some(floor) = floor(*slice, clock, &own.peers.owners, &self.reported)
             {
                 own.round = Some((Arc::new(floor), RoundStep::Aging(until)));
+                own.began = began;
             }
         }
         ended
@@ -198,7 +211,7 @@ impl SliceRound {
 }
 
 /// Whether a record is a tombstone at or below the GC watermark. The caller must have verified the checksum.
-pub(crate) fn is_below_watermark(gc_watermark: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
+pub fn is_below_watermark(gc_watermark: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
     let clock = gc_watermark.get(&key.slice());
     clock.filter(|_| !Record::is_plain(record)).is_some_and(|clock| {
         let record = Record::decode_unchecked(record);

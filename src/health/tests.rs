@@ -30,6 +30,8 @@ impl World {
                 waits_for: Vec::new(),
                 paused_jobs: Vec::new(),
                 is_index_paused: false,
+                is_compaction_paused: false,
+                erase_before_ms: None,
                 restoring: None,
                 draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),

@@ -41,6 +41,9 @@ pub struct Metadata {
     /// The numbers of Redis databases that a bucket has had, and no bucket has now.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
     pub former_databases: BTreeSet<u8>,
+    /// The time of the last requested erasure, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub erase_before_ms: Option<u64>,
 }
 
 /// What the cursors of a change feed must match.
@@ -81,6 +84,7 @@ impl Default for Metadata {
             version: CLUSTER_VERSIONS.min,
             round_floor_ms: 0,
             former_databases: BTreeSet::new(),
+            erase_before_ms: None,
         }
     }
 }

@@ -21,10 +21,10 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cursor::position_of;
 pub use index_walk::IndexWalk;
 pub(crate) use index_walk::after_prefix;
-pub use leaves::runs_of;
 pub use owner_scan::OwnerScan;
 pub(crate) use quorum::ListingQuorum;
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
 
 pub use cursor::{cursor_at, hash_after};
+pub use leaves::runs_of;

@@ -6,8 +6,9 @@ use std::hint::black_box;
 use bytes::{Bytes, BytesMut};
 
 use super::node::{LEAVES, TreeNode, leaf_of};
-use super::{Fingerprint, LeafKey, LeafSum, Sum};
+use super::{Fingerprint, KeyLog, LeafKey, LeafSum, PageRead, Sum};
 use crate::key::PartitionId;
+use crate::message::client::KeyLogRead;
 use crate::store::{Batch, Family, SliceId, StoredKey};
 use crate::usage::Sizes;
 use crate::util::UnorderedMap;
@@ -35,6 +36,12 @@ pub struct Forest {
     /// Leaves that have changed since the last batch.
     changed: Vec<LeafKey>,
     pub(crate) sizes: Sizes,
+    /// The number of records from which a slice has a key log; `None` if no slice has one.
+    logs_keys_from: Option<u32>,
+    /// The slices whose key logs the next batch writes.
+    due_logs: Vec<SliceId>,
+    /// The key logs that the next batch removes.
+    dropped_logs: Vec<(SliceId, KeyLog)>,
 }
 
 impl Forest {
@@ -56,6 +63,16 @@ impl Forest {
 
     /// Replaces the record of a key; `new` is `None` if the record is removed.
     pub fn replace(&mut self, key: &StoredKey, old: Replaced, new: Option<RecordHeader>) {
+        self.change(key, old, new, self.logs_keys_from);
+    }
+
+    /// Adds a record of an ingested table, without an entry in the key log.
+    pub fn ingest(&mut self, key: &StoredKey, record: Option<RecordHeader>) {
+        self.change(key, Replaced::Nothing, record, None);
+    }
+
+    #[inline]
+    fn change(&mut self, key: &StoredKey, old: Replaced, new: Option<RecordHeader>, logs_from: Option<u32>) {
         let old_len = match old {
             Replaced::Nothing => None,
             Replaced::Record(old) => old.live_len,
@@ -70,15 +87,58 @@ impl Forest {
         let leaf = leaf_of(hash, self.partition_bits);
         let tree = self.trees.entry(slice).or_default();
         let new = new.map(|new| Fingerprint::of(hash, new.digest));
-        match old {
+        self.changed.push(LeafKey { slice, leaf });
+        let old = match old {
             Replaced::Nothing => {
                 tree.add_buckets(leaf, key.bucket().bit());
-                tree.replace(leaf, None, new);
+                None
             }
-            Replaced::Record(old) => tree.replace(leaf, Some(Fingerprint::of(hash, old.digest)), new),
-            Replaced::Unreadable => tree.set(leaf, None),
+            Replaced::Record(old) => Some(Fingerprint::of(hash, old.digest)),
+            Replaced::Unreadable => return tree.set(leaf, None),
+        };
+        let is_logged = logs_from.is_some_and(|records| tree.records >= records) && old != new;
+        tree.replace(leaf, old, new);
+        let [old, new] = [old, new].map(|fingerprint| fingerprint.map_or(0, Fingerprint::short));
+        if is_logged && tree.log.append(leaf, key, old, new) {
+            self.due_logs.push(slice);
         }
-        self.changed.push(LeafKey { slice, leaf });
+    }
+
+    /// Sets the number of records from which a slice has a key log; `None` for no key logs.
+    pub fn log_keys_from(&mut self, records: Option<u32>) {
+        self.logs_keys_from = records;
+    }
+
+    /// Makes the next batch write the changes that a slice's key log has only in memory. Returns whether there are any.
+    pub fn write_key_log(&mut self, slice: SliceId) -> bool {
+        let is_due = self.trees.get(&slice).is_some_and(|tree| tree.log.has_unwritten());
+        if is_due {
+            self.due_logs.push(slice);
+        }
+        is_due
+    }
+
+    /// Empties a slice's key log. The next batch removes its blocks.
+    pub fn clear_key_log(&mut self, slice: SliceId) {
+        if let Some(tree) = self.trees.get_mut(&slice) {
+            self.dropped_logs.push((slice, std::mem::take(&mut tree.log)));
+        }
+    }
+
+    /// Begins a page of a slice's key log.
+    pub fn read_key_log(&self, slice: SliceId, mut read: KeyLogRead) -> PageRead {
+        read.leaves.truncate(LEAVES.into());
+        let sum = |leaf: &u16| Some(self.leaf(LeafKey { slice, leaf: *leaf })?.0.of_short_fingerprints());
+        let sums = if read.before.is_none() { read.leaves.iter().map(sum).collect() } else { Vec::new() };
+        match self.trees.get(&slice) {
+            Some(tree) => tree.log.begin_page(slice, read, sums),
+            None => KeyLog::default().begin_page(slice, read, sums),
+        }
+    }
+
+    /// Adds the bounds of a key log in their stored form.
+    pub(super) fn load_key_log(&mut self, slice: SliceId, bounds: &[u8]) {
+        self.trees.entry(slice).or_default().log = KeyLog::load(bounds);
     }
 
     /// Empties the tree of a slice whose records are all removed.
@@ -87,11 +147,11 @@ impl Forest {
         let stored: Vec<_> =
             leaves.filter(|key| self.sum(TreeNode::leaf(slice, key.leaf)) != Some(Sum::default())).collect();
         self.changed.extend(stored);
-        self.trees.remove(&slice);
+        self.dropped_logs.extend(self.trees.remove(&slice).map(|tree| (slice, tree.log)));
         self.sizes.clear(slice);
     }
 
-    /// Adds the changed leaves and sizes to the batch of their records. An empty leaf is not stored.
+    /// Adds the changed leaves, sizes and key logs to the batch of their records. An empty leaf is not stored.
     pub fn write(&mut self, batch: &mut Batch) {
         self.changed.sort_unstable();
         self.changed.dedup();
@@ -114,6 +174,14 @@ impl Forest {
         }
         self.changed.clear();
         self.sizes.write(batch);
+        for (slice, log) in self.dropped_logs.drain(..) {
+            log.remove(slice, batch);
+        }
+        for slice in self.due_logs.drain(..) {
+            if let Some(tree) = self.trees.get_mut(&slice) {
+                tree.log.write(slice, tree.records, batch);
+            }
+        }
     }
 
     /// The sum of a leaf and the bits of its buckets; `None` if the sum is unknown.
@@ -191,6 +259,9 @@ pub(super) struct SliceTree {
     pub(super) buckets: Vec<u32>,
     /// Leaves whose sum is unknown, since a corrupt record was replaced.
     unknown: BTreeSet<u16>,
+    /// The number of records in all leaves.
+    records: u32,
+    log: KeyLog,
 }
 
 impl Default for SliceTree {
@@ -199,6 +270,8 @@ impl Default for SliceTree {
             leaves: vec![Sum::default(); usize::from(LEAVES)],
             buckets: vec![0; usize::from(LEAVES)],
             unknown: BTreeSet::new(),
+            records: 0,
+            log: KeyLog::default(),
         }
     }
 }
@@ -212,6 +285,7 @@ impl SliceTree {
         if let Some(sum) = self.leaves.get_mut(usize::from(leaf)) {
             old.into_iter().for_each(|old| sum.remove(old));
             new.into_iter().for_each(|new| sum.add(new));
+            self.records = self.records.saturating_add(new.is_some().into()).saturating_sub(old.is_some().into());
             if sum.records == 0 && !self.unknown.contains(&leaf) {
                 self.buckets[usize::from(leaf)] = 0;
             }
@@ -232,7 +306,8 @@ impl SliceTree {
         };
         self.add_buckets(leaf, if sum.is_none() { u32::MAX } else { 0 });
         if let Some(own) = self.leaves.get_mut(usize::from(leaf)) {
-            *own = sum.unwrap_or_default();
+            let replaced = std::mem::replace(own, sum.unwrap_or_default());
+            self.records = self.records.saturating_sub(replaced.records).saturating_add(own.records);
         }
     }
 

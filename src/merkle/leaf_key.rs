@@ -7,8 +7,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::Forest;
 use super::node::LEAVES;
+use super::{Forest, KeyLog};
 use crate::key::{PartitionId, shard_of};
 use crate::keyspace::Keyspace;
 use crate::limits::LEAF_LOAD_BYTES_MAX;
@@ -105,6 +105,10 @@ impl LeafLoad {
                 && is_local(slice)
             {
                 self.forest.sizes.load(slice, bucket, value);
+            } else if let Some(slice) = KeyLog::parse_key(key)
+                && is_local(slice)
+            {
+                self.forest.load_key_log(slice, value);
             }
         }
         match read.entries.last().filter(|_| !read.whole) {

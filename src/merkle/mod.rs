@@ -13,14 +13,18 @@
 //! the sums of inner nodes are added up when a peer asks for them.
 
 mod forest;
+mod key_log;
 mod leaf_key;
 pub(crate) mod node;
+mod recent_changes;
 mod recount;
 mod sum;
 
 pub use forest::{Forest, Replaced};
+pub use key_log::{KeyLog, PageRead};
 pub use leaf_key::LeafKey;
 pub use leaf_key::LeafLoad;
 pub use node::{LEAVES, TreeNode, leaf_of};
+pub use recent_changes::RecentChanges;
 pub use recount::Recount;
 pub use sum::{Fingerprint, LeafSum, Sum};

@@ -63,6 +63,11 @@ impl Sum {
         self.high ^ self.low.rotate_left(32)
     }
 
+    /// The sum of the records' [short fingerprints](Fingerprint::short), modulo 2^64.
+    pub fn of_short_fingerprints(self) -> u64 {
+        self.low
+    }
+
     /// The stored form: the sum and the number of records, big-endian.
     pub fn to_bytes(self) -> [u8; LEN] {
         let mut bytes = [0; LEN];

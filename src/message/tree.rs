@@ -98,6 +98,24 @@ pub struct NodeContents {
     pub clock: Option<u16>,
 }
 
+/// Pulls the records of some keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeysPull {
+    /// Stored keys.
+    pub keys: Vec<Bytes>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeysPulled {
+    /// The records of the first keys, as many as fit; `None` for no record, and for a tombstone at or below the GC
+    /// watermark. If a record is corrupt, the request fails.
+    pub records: Vec<Option<Bytes>>,
+    /// The replying node's counts of answered and of slow client requests since its start.
+    pub requests: (u64, u64),
+    /// A digest of the shards' origins, which changes whenever the node may have lost a record.
+    pub origins_digest: u64,
+}
+
 /// Reads the receiver's slice clocks. A node in cleanup sends this for the slices that it no longer owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClocksQuery {}

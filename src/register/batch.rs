@@ -300,6 +300,12 @@ pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
     Some(Register::of(&Record::decode_unchecked(record).ok()?)?.version)
 }
 
+/// Whether the state of a register has replies, and a dedup entry from before `time`.
+pub(crate) fn has_replies_before(state: &[u8], time: WallTime) -> bool {
+    let entries = state.get(size_of::<u64>()..).and_then(DedupEntries::parse);
+    entries.is_some_and(|entries| entries.has_replies_before(time))
+}
+
 /// See [`DedupEntries::without_replies`].
 pub(crate) fn without_replies(state: &[u8]) -> Option<Vec<u8>> {
     DedupEntries::without_replies(state)

@@ -130,6 +130,10 @@ impl DedupEntries {
         Some(Self { replies: Vec::new(), ..entries }.encode_after(version))
     }
 
+    pub(super) fn has_replies_before(&self, time: WallTime) -> bool {
+        !self.replies.is_empty() && self.entries.iter().any(|entry| stamp(entry).time() < time)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }

@@ -34,9 +34,9 @@ mod transaction_steps;
 mod voters;
 
 pub use ballot::{Ballot, Round, Stage};
-pub(crate) use batch::without_replies;
 pub use batch::{Proposal, Proposed};
 pub(crate) use batch::{Register, apply, version_of};
+pub(crate) use batch::{has_replies_before, without_replies};
 pub use catch_up::CatchUp;
 pub use dedup::DedupPolicy;
 pub use dedup_history::DedupHistories;

@@ -1,6 +1,6 @@
 //! The descent of the Merkle trees, from the roots that differ to the records that differ.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::TREE_NODES_MAX;
@@ -36,6 +36,10 @@ pub struct Descent {
     timeouts: u32,
     /// The slices with long leaves.
     long: BTreeSet<SliceId>,
+    /// The slices that have a key log on both nodes.
+    logged: BTreeSet<SliceId>,
+    /// The differing leaves of these slices whose key logs have not been compared.
+    logged_leaves: BTreeMap<SliceId, Vec<u16>>,
 }
 
 /// The next tree nodes to process.
@@ -45,6 +49,8 @@ pub enum Found {
     Inner(Vec<TreeNode>),
     /// Tree nodes whose records have to be pulled, in key order and without overlap.
     Records(Vec<TreeNode>),
+    /// Leaves of one slice, whose key logs may tell the keys that differ. See [`Descent::pull_whole`].
+    Logged(SliceId, Vec<u16>),
     Nothing,
 }
 
@@ -76,6 +82,16 @@ impl Descent {
         let long = slices.filter(|(_, records)| *records >= LONG_LEAVES_FROM);
         self.long = long.map(|(slice, _)| slice).collect();
         self
+    }
+
+    /// Sets the slices that have a key log on both nodes. Call this before the first comparison.
+    pub(super) fn use_key_logs(&mut self, slices: BTreeSet<SliceId>) {
+        self.logged = slices;
+    }
+
+    /// Takes back the leaves of a [`Found::Logged`] that may still differ, whose records are then compared.
+    pub fn pull_whole(&mut self, slice: SliceId, leaves: impl IntoIterator<Item = u16>) {
+        self.differing.extend(leaves.into_iter().map(|leaf| TreeNode::leaf(slice, leaf)));
     }
 
     /// Notes the outcome of a pull. After a failed pull each leaf is retried alone, so that a bad disk block affects no
@@ -139,13 +155,16 @@ impl Descent {
     }
 
     pub fn is_done(&self) -> bool {
-        self.alone.is_empty() && self.differing.is_empty()
+        self.alone.is_empty() && self.differing.is_empty() && self.logged_leaves.is_empty()
     }
 
     /// Removes and returns the next tree nodes to process, which cover at most `leaves_max` leaves.
     pub fn next(&mut self, leaves_max: usize) -> Found {
         if let Some(leaf) = self.alone.pop() {
             return Found::Records(vec![leaf]);
+        }
+        if let Some((slice, leaves)) = self.logged_leaves.pop_first() {
+            return Found::Logged(slice, leaves);
         }
         match self.differing.last().map(|last| last.is_leaf()) {
             None => Found::Nothing,
@@ -211,6 +230,9 @@ impl Descent {
                 true if is_empty && node.level >= WHOLE_LEVEL => {
                     self.differing.extend(node.as_leaves());
                 }
+                true if node.is_leaf() && self.logged.contains(&node.slice) => {
+                    self.logged_leaves.entry(node.slice).or_default().push(node.index);
+                }
                 true => self.differing.push(node),
                 false => {}
             }
@@ -273,6 +295,7 @@ mod tests {
             match descent.next(usize::MAX) {
                 Found::Nothing => return (leaves, compared),
                 Found::Records(found) => leaves.extend(found),
+                Found::Logged(..) => unreachable!("no slice has a key log"),
                 Found::Inner(nodes) => {
                     let children = nodes.iter().flat_map(|node| node.children());
                     let there: Vec<_> = children.map(|child| Some(1 + u64::from(differs(&child)))).collect();
@@ -314,6 +337,7 @@ mod tests {
             match descent.next(256) {
                 Found::Nothing => break,
                 Found::Records(nodes) => assert_eq!(nodes.len(), 1, "a quarter of a slice"),
+                Found::Logged(..) => unreachable!("no slice has a key log"),
                 Found::Inner(nodes) => {
                     let sums = nodes.len() * usize::from(CHILDREN);
                     assert!(descent.compare(&nodes, &vec![Some(1); sums], &vec![Some(2); sums]));
@@ -332,6 +356,7 @@ mod tests {
             match descent.next(256) {
                 Found::Nothing => break,
                 Found::Records(nodes) => leaves += nodes[0].leaves().len(),
+                Found::Logged(..) => unreachable!("no slice has a key log"),
                 Found::Inner(nodes) => {
                     let sums = nodes.len() * usize::from(CHILDREN);
                     compared += sums;

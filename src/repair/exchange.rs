@@ -152,6 +152,12 @@ impl Exchange {
         wanted.map(|(slice, _)| *slice).collect()
     }
 
+    /// Compares key logs before records, in the slices that have `records_min` records on both nodes.
+    pub fn use_key_logs(&mut self, records_min: u32) {
+        let logged = self.records.iter().filter(|(_, (own, theirs))| *own.min(theirs) >= records_min);
+        self.descent.use_key_logs(logged.map(|(slice, _)| *slice).collect());
+    }
+
     /// The slices whose Merkle roots differ. Call this before the first comparison.
     pub fn differing(&self) -> BTreeSet<SliceId> {
         self.descent.differing_slices()

@@ -7,7 +7,7 @@ use super::machine::Replica;
 use super::reply::ReplicaError;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::merkle::{Replaced, Sum, TreeNode};
+use crate::merkle::{Sum, TreeNode};
 use crate::store::{Bulk, SliceId, Table};
 use crate::version::RecordHeader;
 
@@ -73,7 +73,7 @@ impl<A: Clone> Replica<A> {
     /// Adds the records of an ingested table to the Merkle trees and the promises.
     fn count(&mut self, table: &Table) {
         for (key, record) in &table.records {
-            self.pipeline.trees.replace(key, Replaced::Nothing, RecordHeader::of(record));
+            self.pipeline.trees.ingest(key, RecordHeader::of(record));
             self.pipeline.promises.cover(key, record);
         }
     }

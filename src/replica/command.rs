@@ -47,6 +47,8 @@ pub enum Action {
     Purge(Arc<SliceClock>),
     /// Rewrites the record from memory, since the copy on disk is corrupt. Fails if the record is not in memory.
     Rewrite,
+    /// Drops the replies that a register keeps for retries, if it has a dedup entry from before this time.
+    DropReplies(WallTime),
     /// Merges the combined records of enough other owners. Unlike `Merge`, this action may replace a corrupt record.
     Repair(Bytes),
     /// Returns the record, or `Same` if the record has this summary.
@@ -161,6 +163,7 @@ impl<A> Command<A> {
             | Action::Exchange(_)
             | Action::Purge(_)
             | Action::Rewrite
+            | Action::DropReplies(_)
             | Action::Repair(_)
             | Action::RecordHints(_)
             | Action::Delivered(_)

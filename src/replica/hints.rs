@@ -23,7 +23,7 @@ pub(super) struct HintChange<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct HintWriter {
-    now: WallTime,
+    pub(super) now: WallTime,
     /// The quota as of the last hint scan; `None` if hints are unlimited.
     counted: Option<Arc<HintQuota>>,
     /// The remaining quota.

@@ -23,7 +23,8 @@ use crate::failpoints::{self, PlantedBug};
 use crate::feed::LogWriter;
 use crate::gc::{Clocks, SliceClock, SliceClocks};
 use crate::hints::HintQuota;
-use crate::merkle::{Forest, Replaced, Sum, TreeNode};
+use crate::merkle::{Forest, PageRead, Replaced, Sum, TreeNode};
+use crate::message::client::KeyLogRead;
 use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
 use crate::register::DedupHistories;
@@ -117,6 +118,33 @@ impl<A: Clone> Replica<A> {
     /// Sets the wall clock and the hint quota for the next burst. Without a quota, hints are unlimited.
     pub fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.pipeline.update_hints(now, quota);
+    }
+
+    /// Lets the replica write the key logs and the index of tombstones, which need cluster version 3. A slice has a key
+    /// log from `key_log_records_min` records on.
+    pub fn enable_version_3(&mut self, key_log_records_min: u32) {
+        self.pipeline.trees.log_keys_from(Some(key_log_records_min));
+        self.pipeline.indexes_tombstones = true;
+    }
+
+    /// Begins a page of a slice's key log, with the sums of its leaves at this instant.
+    pub fn read_key_log(&self, slice: SliceId, read: KeyLogRead) -> PageRead {
+        self.pipeline.trees.read_key_log(slice, read)
+    }
+
+    /// Writes the changes that these slices' key logs have only in memory. The caller must call [`Self::flush`] next.
+    pub fn write_key_logs(&mut self, slices: &[SliceId], effects: &mut Vec<Effect<A>>) {
+        for slice in slices {
+            if self.pipeline.trees.write_key_log(*slice) {
+                self.write_entries(Batch::new(), effects);
+            }
+        }
+    }
+
+    /// Empties the key logs of these slices. The caller must call [`Self::flush`] next.
+    pub fn clear_key_logs(&mut self, slices: &[SliceId], effects: &mut Vec<Effect<A>>) {
+        slices.iter().for_each(|slice| self.pipeline.trees.clear_key_log(*slice));
+        self.write_entries(Batch::new(), effects);
     }
 
     /// Sets the disk usage for the next burst.

@@ -50,6 +50,7 @@ pub(super) struct Pipeline<A> {
     pub(super) clocks: Clocks,
     pub(super) promises: Promises,
     pub(super) feed: LogWriter,
+    pub(super) indexes_tombstones: bool,
     /// The last batch with a raised promise.
     promised_in: Option<Ticket>,
     open: Option<OpenBatch>,
@@ -91,6 +92,7 @@ impl<A: Clone> Pipeline<A> {
             clocks: Clocks::default(),
             promises: Promises::default(),
             feed: LogWriter::default(),
+            indexes_tombstones: false,
             promised_in: None,
             open: None,
             batches: BTreeMap::new(),

@@ -143,6 +143,13 @@ impl Policy {
                 Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
                 Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Corrupt)),
             },
+            Action::DropReplies(before) => match found {
+                Found::Record(record) if Record::has_replies_before(&record, *before) => {
+                    Record::without_replies(record).map_or(Decision::Keep, Decision::Store)
+                }
+                Found::Record(_) | Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
+                Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Corrupt)),
+            },
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),

@@ -117,6 +117,11 @@ impl NewTable {
         self.bytes >= BYTES_MAX || self.records.len() >= RECORDS_MAX
     }
 
+    /// The stored keys that sort after `last`.
+    pub fn keys_after(&self, last: &Bytes) -> Vec<Bytes> {
+        self.records.iter().map(|(key, _)| key.as_bytes()).filter(|key| *key > last).cloned().collect()
+    }
+
     /// The key range to hold, with an exclusive end; `None` without records.
     pub fn range(&self) -> Option<(Bytes, Bytes)> {
         let ((first, _), (last, _)) = self.records.first().zip(self.records.last())?;

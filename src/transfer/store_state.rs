@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::background::Compaction;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::Layout;
@@ -45,6 +46,9 @@ pub struct StoreState {
     /// In a large cluster: the newest epoch in which the store had no record of a preference list that the node has left.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub released_epoch: Option<u64>,
+    /// The progress of the job `compaction`; `None` before cluster version 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub compaction: Option<Compaction>,
 }
 
 impl StoreState {

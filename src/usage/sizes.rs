@@ -154,6 +154,12 @@ impl Sizes {
             .map(|count| (count.bucket, count.size))
     }
 
+    /// The buckets that have keys in a partition, each with its keyspace.
+    pub fn buckets_in(&self, partition: PartitionId) -> Vec<(Keyspace, BucketId)> {
+        let counts = self.partitions.get(usize::from(partition.0)).into_iter().flat_map(|counts| &counts.0);
+        counts.filter(|count| count.size.keys > 0).map(|count| (count.keyspace, count.bucket)).collect()
+    }
+
     /// A partition whose large records have changed since it was last returned, with its buckets in order.
     pub(crate) fn take_large_records(&mut self) -> Option<(PartitionId, Vec<(BucketId, LargeRecords)>)> {
         let partition = self.unpublished.pop_first()?;

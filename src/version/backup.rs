@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{Record, RecordError, Value, Version};
+use crate::time::WallTime;
 
 impl Record {
     /// Whether an encoded record, whose checksum was verified before, has neither a value nor an intent.
@@ -25,6 +26,16 @@ impl Record {
             }
         }
         Ok(if is_changed { record.encode() } else { bytes })
+    }
+
+    /// Whether an encoded and verified record is a register that keeps replies, and has a dedup entry from before `time`.
+    pub fn has_replies_before(bytes: &Bytes, time: WallTime) -> bool {
+        if !Self::is_register(bytes) {
+            return false;
+        }
+        let record = Self::decode_unchecked(bytes).unwrap_or_default();
+        let mut states = record.versions.iter().filter_map(|version| version.extras.register.as_deref());
+        states.any(|state| crate::register::has_replies_before(state, time))
     }
 
     /// Splits the record into one record for each live value or intent; merging the parts restores all values. The

@@ -65,8 +65,15 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
     on(&original, &["backup", "create", target]).await.ok();
     put_all(&client.bucket("default"), &keys("later", 200)).await;
     let n = client.buckets().await.unwrap()[0].n;
-    let read =
-        SliceRead { partition: 0, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: u32::MAX, keyspace: None };
+    let read = SliceRead {
+        partition: 0,
+        n,
+        leaves: (0, 1024),
+        after: Bytes::new(),
+        bytes_max: u32::MAX,
+        keyspace: None,
+        keys: Vec::new(),
+    };
     let foreign = SliceWrite { partition: 0, n, records: client.ask(&read).await.unwrap().records, keyspace: None };
     let refused = client.ask(&foreign).await.unwrap_err();
     assert!(refused.to_string().contains("only during a restore"), "{refused}");

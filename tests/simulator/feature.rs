@@ -104,6 +104,10 @@ pub enum Feature {
     Hedging,
     /// With `Recovery`: a node of the healthy cluster gets a gray failure, which must not delay requests at other nodes.
     TailLatency,
+    /// Every slice has a key log, however few records it has.
+    KeyLogs,
+    /// Operators delete a value, and request an erasure.
+    Erasures,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -135,7 +139,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 14] = [
+const LATER_CHANCES: [(Feature, u64); 15] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -150,6 +154,7 @@ const LATER_CHANCES: [(Feature, u64); 14] = [
     (Replication, 60),
     (Transactions, 50),
     (DynamoDb, 45),
+    (Erasures, 35),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
@@ -166,7 +171,7 @@ impl Feature {
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
-        drawn.chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes]).chain(ALONE).chain(faults.map(Fault))
+        drawn.chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs]).chain(ALONE).chain(faults.map(Fault))
     }
 }
 
@@ -213,7 +218,7 @@ impl Features {
         }
         // Most runs with `Upgrade` keep their old nodes.
         let newest_chance = if own.has(Upgrade) { 30 } else { 90 };
-        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10)] {
+        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10), (KeyLogs, 70)] {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
             }

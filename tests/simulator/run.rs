@@ -162,6 +162,7 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
         duplicates: Vec::new(),
         killers: BTreeMap::new(),
         killed: BTreeSet::new(),
+        erasure_check: Default::default(),
         planned,
         troubles: simulation.features.has(Feature::Probes).then_some(troubles),
         snapshot_plan: SnapshotPlan::draw(seed, &simulation.features, &simulation.mix, nodes),

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel::background::CompactionPhase;
+use cartwheel::layout::LayoutState;
 use cartwheel::store::{Family, StoredKey};
+use cartwheel::time::WallTime;
 use cartwheel::version::Record;
 use turmoil::Sim;
 
@@ -21,7 +24,9 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
     let all = fault_injector.history.borrow().all_keys();
     let left = |fault_injector: &FaultInjector| {
         let left = all.iter().find_map(|key| left_over(fault_injector, key));
-        left.or_else(|| of_deleted_buckets(fault_injector)).or_else(|| unresolved(fault_injector))
+        left.or_else(|| of_deleted_buckets(fault_injector))
+            .or_else(|| unresolved(fault_injector))
+            .or_else(|| compacting(fault_injector))
     };
     while let Some(left) = left(fault_injector) {
         if sim.elapsed() > until {
@@ -58,6 +63,18 @@ fn of_deleted_buckets(fault_injector: &FaultInjector) -> Option<String> {
         let mut keys = image.entries(Family::Objects).filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
         let key = keys.find(|key| !placement.has_id(key.bucket()))?;
         Some(format!("node {node} has a record of a deleted bucket: {key:?}"))
+    })
+}
+
+/// A member whose job `compaction` has not ended the work after the activation, or the last erasure.
+fn compacting(fault_injector: &FaultInjector) -> Option<String> {
+    let placement = fault_injector.ledger.placement();
+    (1..).zip(&fault_injector.disks).find_map(|(node, disk)| {
+        let layout = LayoutState::parse(&disk.layout()?).ok()?;
+        let (state, requested) = (disk.mark().compaction?, layout.epoch.metadata.erase_before_ms.map(WallTime));
+        let has_work = state.following(requested).phase != CompactionPhase::Done;
+        (has_work && !placement.is_settled_without(node))
+            .then(|| format!("the job compaction of node {node} is at {state:?}"))
     })
 }
 

@@ -16,6 +16,9 @@ pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 /// The cluster versions in which this build can be a node. Clients may still speak protocol version 1.
 pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: 2, ..PROTOCOL_VERSIONS };
 
+/// The cluster version of release 1.2, with zstd, the key log, the index of tombstones and erasure.
+pub const VERSION_OF_1_2: u16 = 3;
+
 /// Protocol versions, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -16,6 +16,8 @@ macro_rules! with_messages {
         $then! {
             clients {
                 1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup 3;
+                14 Erase => Erasure: Client Cold Map Write Admin 3;
                 16 Get => Got: Client Hot Array Read Read 1;
                 17 Put => PutDone: Client Hot Array Write Write 1;
                 18 Delete => Deleted: Client Hot Array Write Write 1;
@@ -104,6 +106,7 @@ macro_rules! with_messages {
                 99 AttemptProbe => bool: Node Cold Map Read Peer 2;
                 100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer 2;
                 101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer 2;
+                102 KeysPull => KeysPulled: Node Cold Map Read Peer 3;
             }
         }
     };

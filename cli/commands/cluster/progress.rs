@@ -174,6 +174,8 @@ pub(super) mod tests {
             waits_for: Vec::new(),
             paused_jobs: Vec::new(),
             is_index_paused: false,
+            is_compaction_paused: false,
+            erase_before_ms: None,
             restoring: None,
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],

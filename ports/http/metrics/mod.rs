@@ -36,6 +36,9 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     own.counters(&counters);
     own.status(&status);
     own.flag("ready", "1 if /health/ready answers 200.", call.gateway.check_ready().is_ok());
+    let erased_ms = jobs.as_ref().ok().and_then(|jobs| jobs.erased_before_ms).unwrap_or(0);
+    let help = "The time of the last erasure that the node has ended; 0 before the first.";
+    own.gauge("erased_before_timestamp_seconds", help, erased_ms as f64 / 1e3);
     own.jobs(&jobs.map(|own| Vec::from_iter(own.all().cloned())).unwrap_or_default());
     own.node_stats(&call.gateway.node_stats());
     Ok(page.into_text())

@@ -2,9 +2,9 @@
 
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, Cluster, ClusterUpgrade, Counters, Grant, Hints, Jobs, JobsChange,
-    LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow,
-    Ring, Status, UserChange, UserList,
+    BucketCreate, BucketDescription, BucketList, Cluster, ClusterUpgrade, Counters, Erase, Grant, Hints, Jobs,
+    JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout,
+    Repair, RepairNow, Ring, Status, UserChange, UserList,
 };
 use cartwheel::node::NodeId;
 use hyper::Method;
@@ -75,6 +75,7 @@ pub fn commands() -> Vec<Route> {
         command::<LayoutCommit>("/api/v1/cluster/commit", "Commit the staged changes, and start the rebalance"),
         command::<LayoutCancel>("/api/v1/cluster/cancel", "Cancel the layout change"),
         command::<ClusterUpgrade>("/api/v1/cluster/upgrade", "Activate the newest version that all nodes speak"),
+        command::<Erase>("/api/v1/erase", "Remove deleted and replaced values from the files of all nodes"),
         command::<JobsChange>("/api/v1/jobs", "Pause, resume or throttle a kind of job"),
         command::<UserChange>("/api/v1/users", "Add, change or delete a user"),
         route::<RepairNow>(Method::POST, "/api/v1/repair", "Start anti-entropy on each member", repair)

@@ -133,3 +133,18 @@ fn the_next_step_of_a_transfer_clears_its_wait_reason() {
     step(&mut scheduler, Rebalance, 5000, at(1000));
     assert_eq!(scheduler.describe(Rebalance, at(9000)).waits_for, None);
 }
+
+#[test]
+fn the_scrub_of_a_large_store_goes_faster_unless_an_operator_has_throttled_it() {
+    let mut scheduler = Scheduler::<()>::new(1 << 20);
+    let mut limit = |store_bytes, settings: &JobSettings| {
+        scheduler.set_store_bytes(store_bytes);
+        scheduler.configure(settings);
+        scheduler.describe(JobKind::Scrub, Moment::default()).limit.unwrap()
+    };
+    assert_eq!(limit(1 << 30, &JobSettings::default()), 1 << 20);
+    assert_eq!((10 << 40) / limit(10 << 40, &JobSettings::default()) / 86_400, 13);
+    let change = JobChange::Throttle(NonZeroU64::new(1000).unwrap());
+    let throttled = JobSettings::default().changed(JobsChange { kind: JobKind::Scrub, change, request: 0 });
+    assert_eq!(limit(10 << 40, &throttled), 1000);
+}

@@ -35,3 +35,4 @@ mod table;
 
 pub(crate) use request::check_item;
 pub(super) use state::Linearizable;
+pub use table::retry_window_ms;

@@ -15,7 +15,7 @@ use crate::version::RequestId;
 
 /// The time within which an SDK's retry is recognized: `repair.max_write_age_ms`, after which tombstone GC may purge
 /// the dedup entries of a deleted item.
-pub(super) fn retry_window_ms(attempt_age_max: Duration) -> u64 {
+pub fn retry_window_ms(attempt_age_max: Duration) -> u64 {
     3 * attempt_age_max.as_millis() as u64
 }
 

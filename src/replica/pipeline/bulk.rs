@@ -6,6 +6,7 @@ use super::{OpenBatch, Pipeline};
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
 use crate::replica::command::{Command, Effect, ReplicaReply};
+use crate::store::index::TombstoneEntry;
 use crate::store::{Bulk, Durability, StoredKey, Ticket, index};
 use crate::time::WallTime;
 use crate::usage::LiveLen;
@@ -30,6 +31,9 @@ impl<A: Clone> Pipeline<A> {
             if let Bulk::Ingest(table) = &bulk {
                 for (key, record) in &table.records {
                     index::update(&mut open.batch, key, None, Some(record));
+                    if self.indexes_tombstones {
+                        TombstoneEntry::add(&mut open.batch, key, self.hints.now, record);
+                    }
                     if self.feed.logs(key) {
                         self.feed.append(key, record, Arrival::Pulled(Record::feed_dot(record)), false);
                     }
@@ -62,5 +66,11 @@ impl<A: Clone> Pipeline<A> {
             return late.into_iter().for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
         }
         index::update(batch, key, expiry, record);
+        if let Some(record) = record
+            && self.indexes_tombstones
+            && !failpoints::is_planted(PlantedBug::SkipTheTombstoneIndex)
+        {
+            TombstoneEntry::add(batch, key, self.hints.now, record);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU64;
 
+use cartwheel::message::client::{Erase, Erasure};
 use cartwheel::message::client::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 use cartwheel::node::NodeId;
 
@@ -17,6 +18,8 @@ pub fn examples() -> Vec<Example> {
         change("a rate limit", JobChange::Throttle(NonZeroU64::MAX)),
         change("no rate limit", JobChange::Unthrottle),
         reply::<JobsChange>("as for a query", jobs()),
+        request("an erasure", Erase { request: 7 }),
+        reply::<Erase>("its time", Erasure { before_ms: 1_800_000_000_000 }),
     ]
 }
 
@@ -31,5 +34,5 @@ fn jobs() -> JobsDescription {
         eta_ms: Some(10_000),
         waits_for: Some("its rate limit".to_owned()),
     };
-    JobsDescription { node: NodeId(4), jobs: vec![job], index: None }
+    JobsDescription { node: NodeId(4), jobs: vec![job], index: None, compaction: None, erased_before_ms: None }
 }

@@ -222,6 +222,8 @@ fn cluster() -> ClusterDescription {
         waits_for: vec![NodeId(1)],
         paused_jobs: Vec::new(),
         is_index_paused: false,
+        is_compaction_paused: false,
+        erase_before_ms: None,
         restoring: None,
         draining: vec![NodeId(2)],
         members: vec![member],
@@ -272,6 +274,7 @@ pub fn epoch() -> Epoch {
         growths: vec![super::hello::growth(cartwheel::layout::GrowthOutcome::Open)],
         metadata: Metadata {
             former_databases: [2].into(),
+            erase_before_ms: None,
             feeds: vec![(
                 cartwheel::key::BucketId(7),
                 cartwheel::layout::FeedState { nonce: 2, kept_from: 1_700_000_000 },

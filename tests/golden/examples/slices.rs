@@ -1,6 +1,8 @@
 //! Bulk reads and writes of a slice.
 
 use bytes::Bytes;
+use cartwheel::keyspace::Keyspace;
+use cartwheel::message::client::{KeyLogPage, KeyLogRead};
 use cartwheel::message::client::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 use cartwheel::transfer::Page;
 
@@ -12,11 +14,44 @@ pub fn examples() -> Vec<Example> {
     vec![
         request(
             "a whole slice",
-            SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1 << 20, keyspace: None },
+            SliceRead {
+                partition,
+                n,
+                leaves: (0, 1024),
+                after: Bytes::new(),
+                bytes_max: 1 << 20,
+                keyspace: None,
+                keys: Vec::new(),
+            },
         ),
         reply::<SliceRead>(
             "the last page",
             SlicePage { records: records.clone(), through: Bytes::new(), requests: (900, 2) },
+        ),
+        request(
+            "one key",
+            SliceRead {
+                partition,
+                n,
+                leaves: (0, 0),
+                after: Bytes::new(),
+                bytes_max: 1 << 20,
+                keyspace: None,
+                keys: vec!["stored key".into()],
+            },
+        ),
+        request(
+            "of two leaves",
+            KeyLogRead { partition, keyspace: Keyspace(n), leaves: vec![5, 1023], before: None, blocks: 4 },
+        ),
+        reply::<KeyLogRead>(
+            "with older changes behind",
+            KeyLogPage {
+                sums: vec![Some(7), None],
+                changes: "packed changes".into(),
+                older: Some(96),
+                origins_digest: 11,
+            },
         ),
         request("a slice", SliceLeaves { partition, n, keyspace: None }),
         reply::<SliceLeaves>("three of the sums", SliceSums { sums: vec![Some(0), Some(0x0123_4567_89ab_cdef), None] }),

@@ -8,6 +8,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::BucketSize;
 use cartwheel::message::hello::RebuildState;
+use cartwheel::message::tree::{KeysPull, KeysPulled};
 use cartwheel::message::tree::{
     NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesRead, SizesShared, SliceClocksQuery, SliceClocksRead,
     TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
@@ -71,6 +72,11 @@ pub fn examples() -> Vec<Example> {
             RecordsPull { after: "a key".into(), until: Some("a later key".into()), ..pull(clock.clone()) },
         ),
         reply::<RecordsPull>("with more behind", pulled()),
+        request("of two keys", KeysPull { keys: vec!["a key".into(), "a later key".into()] }),
+        reply::<KeysPull>(
+            "with one record",
+            KeysPulled { records: vec![Some("record".into()), None], requests: (900, 2), origins_digest: 11 },
+        ),
         request("of the owned slices", SliceClocksQuery {}),
         reply::<SliceClocksQuery>("of one slice", SliceClocksRead::new([(SLICE, clock)])),
     ]

@@ -188,4 +188,6 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: feed retention of a table",
     "command: access key add",
     "command: access key delete",
+    "command: erase",
+    "a store that has ended an erasure",
 ];

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
+use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel::node::NodeId;
+use cartwheel::time::WallTime;
 use cartwheel_actors::Members;
 use cartwheel_client::Client;
 use cartwheel_client::ClientBuilder;
@@ -253,5 +255,22 @@ impl Cluster {
     /// Fails the run, and lets it go on.
     pub fn fail(&self, why: impl Into<String>) {
         self.trace.fail(format!("{}: {}", self.name, why.into()));
+    }
+}
+
+impl Cluster {
+    /// Requests an erasure after the delete of a value. The run fails if a store has the value once it reports the end
+    /// of the erasure.
+    pub async fn erase(&self, deleted: &str) -> ClientResult {
+        let erasure = self.builder().build().await?.erase().await?;
+        self.happened("command: erase");
+        self.history.borrow_mut().erasures.push((WallTime(erasure.before_ms), deleted.to_owned()));
+        Ok(())
+    }
+
+    /// Pauses, resumes or throttles a kind of job.
+    pub async fn change_jobs(&self, kind: JobKind, change: JobChange) -> ClientResult {
+        self.builder().build().await?.change_jobs(kind, change).await?;
+        Ok(())
     }
 }

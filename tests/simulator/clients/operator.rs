@@ -22,7 +22,7 @@ use crate::progress::OldCopy;
 use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
-const COMMANDS: [(Feature, Duration); 12] = [
+const COMMANDS: [(Feature, Duration); 13] = [
     (Feature::BucketUpdates, millis(600)),
     (Feature::Truncations, secs(6)),
     (Feature::BucketDeletions, secs(8)),
@@ -35,6 +35,7 @@ const COMMANDS: [(Feature, Duration); 12] = [
     (Feature::Upgrade, secs(4)),
     (Feature::Redis, secs(6)),
     (Feature::DynamoDb, secs(2)),
+    (Feature::Erasures, secs(8)),
 ];
 
 /// The operators for each kind of command.
@@ -165,6 +166,7 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::Users => commands.change_user(dice).await,
         Feature::JobSettings => commands.change_any_job(dice).await,
         Feature::Inspection => inspect(cluster, client).await,
+        Feature::Erasures => delete_and_erase(cluster, dice).await,
         Feature::Cancel => cancel().await,
         Feature::Redis => commands.renumber_database(features, dice).await,
         Feature::DynamoDb => change_table(cluster, client, commands.load).await,
@@ -183,10 +185,29 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
     }
 }
 
+async fn delete_and_erase(cluster: &Cluster, dice: &mut Dice) {
+    let (bucket, number) = (cluster.client().await.bucket(), dice.below(1 << 40));
+    let (key, value) = (format!("secret-{number}"), format!("erased-{number}"));
+    let Ok(put) = bucket.put(key.clone(), value.clone()).await else { return };
+    cluster.sleep(millis(dice.below(2_000))).await;
+    if bucket.delete(key, put.context).await.is_ok() {
+        // The request may fail during faults.
+        let _ = cluster.erase(&value).await;
+    }
+}
+
 /// These requests may fail during faults. A run fails if one makes an actor panic, or leaves something behind.
 async fn inspect(cluster: &Cluster, client: &Client) {
     let (bucket, (partition, n)) = (client.bucket("default"), (0, 3));
-    let read = SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1_000, keyspace: None };
+    let read = SliceRead {
+        partition,
+        n,
+        leaves: (0, 1024),
+        after: Bytes::new(),
+        bytes_max: 1_000,
+        keyspace: None,
+        keys: Vec::new(),
+    };
     let leaves = SliceLeaves { partition, n, keyspace: None };
     let _ = futures::join!(client.hints(), client.repair(), client.repair_now(), client.jobs(), client.users());
     let _ =

@@ -49,6 +49,7 @@ pub struct FaultInjector {
     pub snapshot_plan: Option<SnapshotPlan>,
     /// When the stores are looked into next.
     pub look_at: Duration,
+    pub erasure_check: super::erasures::ErasureCheck,
     pub progress: Rc<Progress>,
 }
 
@@ -59,6 +60,7 @@ impl FaultInjector {
         for (node, reason) in self.exited_nodes.take() {
             self.give_up(sim, node, &reason);
         }
+        self.check_erasures(now);
         self.end_duplicates(sim);
         self.restart_clients(sim);
         let crashes = self.progress.crashes.take();

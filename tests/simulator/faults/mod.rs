@@ -9,6 +9,7 @@ mod crashes;
 mod destruction;
 mod draw;
 mod duplicate;
+mod erasures;
 mod fault_injector;
 mod full_disks;
 mod gray;

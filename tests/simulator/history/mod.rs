@@ -116,6 +116,8 @@ pub struct History {
     pub rolled_back: BTreeMap<u64, Duration>,
     /// The time that the whole cluster has lost by going back to its snapshots.
     pub rollback: Option<Rollback>,
+    /// The time of each requested erasure, with a value that was deleted before it.
+    pub erasures: Vec<(cartwheel::time::WallTime, String)>,
     /// When each wipe of a store has happened, and at which node.
     pub(crate) wipes: Vec<(Duration, u64)>,
     /// The time of a wipe, and that of another store's loss before the wiped store was rebuilt.

@@ -89,6 +89,35 @@ pub struct SliceRead {
     /// The keyspace of the slice. May be left out while each keyspace has the replicas of its number.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub keyspace: Option<Keyspace>,
+    /// Stored keys in ascending order, to read instead of `leaves`. A page omits the keys without a record, and covers
+    /// at most 256 keys. Needs cluster version 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub keys: Vec<Bytes>,
+}
+
+/// Reads a page of a slice's key log, from the newest change backwards. A node that may lack writes of the slice refuses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyLogRead {
+    pub partition: u16,
+    pub keyspace: Keyspace,
+    /// The Merkle leaves whose changes to read, in ascending order.
+    pub leaves: Vec<u16>,
+    /// The field `older` of the previous page; `None` for the first page.
+    pub before: Option<u64>,
+    /// The blocks of up to 64 changes to examine, at most 512. With zero, the page has only the sums.
+    pub blocks: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyLogPage {
+    /// In the first page, the sum modulo 2^64 of the fingerprints in each requested leaf; `None` if it is unknown.
+    pub sums: Vec<Option<u64>>,
+    /// The changes in the requested leaves, newest first, packed as in a block of the key log.
+    pub changes: Bytes,
+    /// The cursor of the next page; `None` if the log has no older change.
+    pub older: Option<u64>,
+    /// A digest of the shards' origins, which changes whenever the node may have lost a record.
+    pub origins_digest: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

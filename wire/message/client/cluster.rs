@@ -77,10 +77,15 @@ pub struct ClusterDescription {
     pub draining: Vec<NodeId>,
     /// Every node that the replying node knows, by id.
     pub members: Vec<ClusterMember>,
-    /// The background jobs that an operator has paused, but for `Index`, which clients of version 1.0 can't decode.
+    /// The background jobs that an operator has paused, but for `Index` and `Compaction`, which older clients can't decode.
     pub paused_jobs: Vec<JobKind>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub is_index_paused: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub is_compaction_paused: bool,
+    /// The time of the last requested erasure, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub erase_before_ms: Option<u64>,
     /// The id of the backup whose restore has begun and not ended.
     pub restoring: Option<String>,
     /// The active cluster version: the newest protocol version whose features may be used.
@@ -96,7 +101,11 @@ pub struct ClusterDescription {
 impl ClusterDescription {
     /// The paused jobs of all kinds.
     pub fn all_paused_jobs(&self) -> impl Iterator<Item = JobKind> {
-        self.paused_jobs.iter().copied().chain(self.is_index_paused.then_some(JobKind::Index))
+        let newer = [(JobKind::Index, self.is_index_paused), (JobKind::Compaction, self.is_compaction_paused)];
+        self.paused_jobs
+            .iter()
+            .copied()
+            .chain(newer.into_iter().filter(|(_, is_paused)| *is_paused).map(|(kind, _)| kind))
     }
 }
 

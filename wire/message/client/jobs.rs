@@ -23,15 +23,31 @@ pub enum JobKind {
     Repair,
     /// Tombstone GC.
     Gc,
-    /// Verifies the checksums of all records, and finds tombstones for GC.
+    /// Verifies the checksums of all records.
     Scrub,
     /// The indexer of DynamoDB tables: backfills, and the repair of index entries. Needs cluster version 2.
     Index,
+    /// Rewrites the files of a store: with zstd after an upgrade, and for an erasure. Needs cluster version 3.
+    Compaction,
 }
 
 impl JobKind {
-    pub const ALL: [Self; 8] =
-        [Self::Rebuild, Self::Hints, Self::Rebalance, Self::Cleanup, Self::Repair, Self::Gc, Self::Scrub, Self::Index];
+    pub const ALL: [Self; 9] = [
+        Self::Rebuild,
+        Self::Hints,
+        Self::Rebalance,
+        Self::Cleanup,
+        Self::Repair,
+        Self::Gc,
+        Self::Scrub,
+        Self::Index,
+        Self::Compaction,
+    ];
+
+    /// Whether clients of version 1.0 can decode the kind.
+    pub fn is_of_version_1(self) -> bool {
+        !matches!(self, Self::Index | Self::Compaction)
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -43,6 +59,7 @@ impl JobKind {
             Self::Gc => "gc",
             Self::Scrub => "scrub",
             Self::Index => "index",
+            Self::Compaction => "compaction",
         }
     }
 }
@@ -84,17 +101,23 @@ pub enum JobChange {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsDescription {
     pub node: NodeId,
-    /// One entry for each kind of job but `Index`, which clients of version 1.0 can't decode.
+    /// One entry for each kind of job but `Index` and `Compaction`, which older clients can't decode.
     pub jobs: Vec<JobDescription>,
     /// The job `Index`, from cluster version 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub index: Option<JobDescription>,
+    /// The job `Compaction`, from cluster version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub compaction: Option<JobDescription>,
+    /// The time of the last [`Erase`] that this node has completed, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub erased_before_ms: Option<u64>,
 }
 
 impl JobsDescription {
     /// The jobs of all kinds, by priority.
     pub fn all(&self) -> impl Iterator<Item = &JobDescription> {
-        self.jobs.iter().chain(&self.index)
+        self.jobs.iter().chain(&self.index).chain(&self.compaction)
     }
 }
 
@@ -127,4 +150,21 @@ pub enum JobState {
     /// The job waits for another node or for a timer.
     Waiting,
     Paused,
+}
+
+/// Makes every node remove from its files the values that were deleted or replaced until now. The job `Compaction` does
+/// the work, and [`JobsDescription::erased_before_ms`] shows its end. Needs a majority of the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Erase {
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Erasure {
+    /// The erasure covers the deletes before this time, in milliseconds since 1970.
+    pub before_ms: u64,
 }

@@ -20,7 +20,7 @@ mod users;
 mod watch;
 
 pub use backup::{BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd};
-pub use backup::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
+pub use backup::{KeyLogPage, KeyLogRead, SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
     DatabaseEdit,
@@ -39,7 +39,7 @@ pub use error::RequestError;
 pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use item_failure::ItemFailure;
-pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
+pub use jobs::{Erase, Erasure, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed, Scan, Scanned};
 pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
