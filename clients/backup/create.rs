@@ -9,6 +9,7 @@ use std::time::Duration;
 use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport, SliceLeaves};
+use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::NodeId;
 use cartwheel::table_buckets::TABLES_BUCKET;
 use futures::future::join_all;
@@ -16,7 +17,7 @@ use futures::stream::{self, FusedStream};
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
-use crate::manifest::{Manifest, new_id, number_of};
+use crate::manifest::{Format, Manifest, new_id, number_of};
 use crate::meter::{Meter, Totals};
 use crate::nodes::{Nodes, Target};
 use crate::prepare::prepare;
@@ -53,6 +54,7 @@ pub async fn create(
     if let Some(backup) = metadata.restoring {
         return Err(BackupError::Restoring { backup });
     }
+    let mut skipped = BTreeSet::from_iter(metadata.buckets.iter().map(|bucket| bucket.id).chain(metadata.deleted));
     select(&mut metadata.buckets, &options.selection)?;
     let covered = check_coverage(&nodes, &metadata.buckets);
     let is_best_effort = covered.is_err();
@@ -63,11 +65,15 @@ pub async fn create(
         repository.note(&format!("backing up without {}", nodes.down_as_text()));
     }
     let (backups, host) = (repository.backups().await?, &*repository.host);
-    let base = base(repository, &backups, &nodes.cluster, &metadata.buckets, &options.selection).await?;
+    let base = base(repository, &backups, &nodes.cluster, &options.selection).await?;
+    let format = if nodes.version >= VERSION_OF_1_2 { Format::Compressed } else { Format::Plain };
+    skipped.retain(|id| format == Format::Compressed && metadata.buckets.iter().all(|bucket| bucket.id != *id));
     let newest = backups.first().map_or("", |newest| &newest.id);
     let number =
         number_of(newest).checked_add(1).ok_or_else(|| BackupError::LastNumber { backup: newest.to_owned() })?;
     let mut manifest = Manifest {
+        format,
+        skipped,
         id: new_id(number, host.now(), host.random()),
         cluster: nodes.cluster.clone(),
         partition_bits: nodes.partition_bits(),
@@ -79,8 +85,11 @@ pub async fn create(
         selection: options.selection.clone(),
         buckets: metadata.buckets,
         users: metadata.users,
-        slices: if options.is_full { Vec::new() } else { base },
+        slices: Vec::new(),
     };
+    if let Some(base) = base.filter(|_| !options.is_full) {
+        inherit(&mut manifest, base);
+    }
     let activity = TransactionActivity::survey(target.client).await;
     if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
         prepare(&nodes, host, options.prepare_timeout).await?;
@@ -142,6 +151,9 @@ async fn follow_deletions(
     manifest.users = users;
     for bucket in std::mem::take(&mut manifest.buckets) {
         let name = &bucket.name;
+        if manifest.format == Format::Compressed && current.iter().all(|own| own.id != bucket.id) {
+            manifest.skipped.insert(bucket.id);
+        }
         // The current policies of all buckets fit together: no two have the same Redis database.
         match current.iter().find(|successor| successor.name == *name) {
             Some(successor) => {
@@ -176,15 +188,14 @@ fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> 
     Ok(())
 }
 
-/// The base of an incremental backup: the slices of the newest intact manifest, finished or not. Fails if that manifest
+/// The base of an incremental backup: the newest intact manifest, finished or not. Fails if that manifest
 /// is of another cluster or bucket selection.
 async fn base(
     repository: &Repository,
     backups: &[Listed],
     cluster: &str,
-    buckets: &[Bucket],
     selection: &BTreeSet<String>,
-) -> Result<Vec<SliceIndex>, BackupError> {
+) -> Result<Option<Manifest>, BackupError> {
     for backup in backups {
         match repository.manifest(backup).await {
             // A restore takes the newest backup, and a prune keeps the newest ones, so all must have the same buckets.
@@ -193,12 +204,7 @@ async fn base(
                 let selection = if names.is_empty() { "all buckets".to_owned() } else { format!("only {names}") };
                 return Err(BackupError::OtherSelection { location: repository.name.clone(), selection });
             }
-            Ok(mut base) if base.cluster == cluster => {
-                // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
-                base.buckets.retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));
-                base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.keyspace() != slice.keyspace));
-                return Ok(base.slices);
-            }
+            Ok(base) if base.cluster == cluster => return Ok(Some(base)),
             Ok(Manifest { cluster, .. }) => {
                 let location = repository.name.clone();
                 return Err(BackupError::OtherCluster { location, cluster });
@@ -207,7 +213,30 @@ async fn base(
             Err(error) => return Err(error),
         }
     }
-    Ok(Vec::new())
+    Ok(None)
+}
+
+/// Gives a new manifest the slices of its base, without the segments of buckets that were deleted since.
+fn inherit(manifest: &mut Manifest, mut base: Manifest) {
+    let buckets = manifest.bucket_ids();
+    // The formats have different sums. A skipped bucket that is wanted now would look unchanged.
+    if base.format != manifest.format || !base.skipped.is_disjoint(&buckets) {
+        return;
+    }
+    base.buckets.retain(|old| !buckets.contains(&old.id));
+    match manifest.format {
+        // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
+        Format::Plain => {
+            base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.keyspace() != slice.keyspace))
+        }
+        Format::Compressed => {
+            manifest.skipped.extend(base.bucket_ids().into_iter().chain(base.skipped));
+            for slice in &mut base.slices {
+                slice.segments.retain(|segment| buckets.iter().any(|bucket| segment.may_have(*bucket)));
+            }
+        }
+    }
+    manifest.slices = base.slices;
 }
 
 /// Brings each slice of the manifest up to date, and saves checkpoints. Also returns the number of the last checkpoint.
@@ -225,7 +254,9 @@ async fn read_slices(
         repository,
         meter: Meter::start(&*repository.host, "backup", slices.len(), rate),
         backup: manifest.id.clone(),
-        buckets: manifest.buckets.iter().map(|bucket| bucket.id).collect(),
+        format: manifest.format,
+        buckets: manifest.bucket_ids(),
+        skipped: manifest.skipped.clone(),
         files,
         reads: RefCell::default(),
         has_met_intent: Cell::new(false),

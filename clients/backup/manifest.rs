@@ -10,11 +10,43 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::slice_index::{Segment, SliceIndex};
 
-/// The start of the first line. The number changes with the format of manifests, segments or records.
-pub const FORMAT: &str = "cartwheel-backup-2";
+/// The format of a manifest, and of the segments that its backup writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Format {
+    /// Format 2, for a cluster that may return to release 1.1.
+    #[default]
+    Plain,
+    /// Format 3, from cluster version 3 on: segments are compressed and divided by bucket, and may be deltas.
+    Compressed,
+}
+
+impl Format {
+    /// The start of a manifest's first line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "cartwheel-backup-2",
+            Self::Compressed => "cartwheel-backup-3",
+        }
+    }
+
+    /// The checksum of a manifest's second line. From format 3 on it covers the name, which is one bit from the last.
+    fn checksum(self, body: &str) -> String {
+        match self {
+            Self::Plain => checksum(body.as_bytes()),
+            Self::Compressed => checksum([self.name(), body].concat().as_bytes()),
+        }
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        [Self::Plain, Self::Compressed].into_iter().find(|format| format.name() == name)
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
+    /// The first line has it.
+    #[serde(skip)]
+    pub format: Format,
     /// The number of the backup in its repository, the start in UTC, and a random suffix.
     pub id: String,
     pub cluster: String,
@@ -29,6 +61,10 @@ pub struct Manifest {
     /// The ids of the buckets that were deleted or not selected, if the backup has intents, which may name them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub omitted: Vec<BucketId>,
+    /// The ids of the buckets whose records count in the sums of the leaves, but are in no segment: those that were
+    /// deleted or not selected.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
+    pub skipped: BTreeSet<BucketId>,
     /// The time of the last save, in seconds since 1970.
     pub saved: i64,
     /// The buckets that the backup was limited to; empty for a backup of all buckets.
@@ -78,6 +114,10 @@ impl Manifest {
         rest
     }
 
+    pub fn bucket_ids(&self) -> BTreeSet<BucketId> {
+        self.buckets.iter().map(|bucket| bucket.id).collect()
+    }
+
     pub fn uses_any(&self, files: &BTreeSet<String>) -> bool {
         self.segments().any(|(_, segment)| files.contains(&segment.file))
     }
@@ -115,29 +155,28 @@ impl Manifest {
 
     pub fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let body = serde_json::to_string(self)? + "\n";
-        Ok(format!("{FORMAT} {}\n{body}", checksum(body.as_bytes())).into_bytes())
+        Ok(format!("{} {}\n{body}", self.format.name(), self.format.checksum(&body)).into_bytes())
     }
 
-    /// The format name of an intact manifest in another format; `None` if it is damaged, or in the current format.
+    /// The format name of an intact manifest in another format; `None` if it is damaged, or in a known format.
     pub fn other_format(bytes: &[u8]) -> Option<String> {
         let (head, body) = str::from_utf8(bytes).ok()?.split_once('\n')?;
         let (format, stored) = head.split_once(' ')?;
         let number = format.strip_prefix("cartwheel-backup-")?;
-        (format != FORMAT && number.parse::<u16>().is_ok() && stored == checksum(body.as_bytes()))
-            .then(|| format.to_owned())
+        let is_intact = [body, &[format, body].concat()].iter().any(|covered| stored == checksum(covered.as_bytes()));
+        (Format::named(format).is_none() && number.parse::<u16>().is_ok() && is_intact).then(|| format.to_owned())
     }
 
     /// Decodes a manifest, or says how it is damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
         let (head, body) = text.split_once('\n').unwrap_or_default();
-        let Some((FORMAT, stored)) = head.split_once(' ') else {
-            return Err(format!("its format is not {FORMAT}"));
-        };
-        if stored != checksum(body.as_bytes()) {
+        let (format, stored) = head.split_once(' ').unwrap_or_default();
+        let format = Format::named(format).ok_or_else(|| format!("its format is not {}", Format::Compressed.name()))?;
+        if stored != format.checksum(body) {
             return Err("wrong checksum".to_owned());
         }
-        let manifest: Self = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        let manifest = Self { format, ..serde_json::from_str(body).map_err(|error| error.to_string())? };
         // A manifest must not lead a command to files outside its repository.
         let is_inside = |file: &str| file.starts_with("segments/") && !file.contains("..");
         if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file)) {
@@ -170,6 +209,8 @@ mod tests {
     #[test]
     fn every_flipped_bit_and_every_truncation_is_refused() {
         let manifest = Manifest {
+            format: Format::Compressed,
+            skipped: BTreeSet::new(),
             id: new_id(1, OffsetDateTime::UNIX_EPOCH, 1),
             cluster: "cluster".to_owned(),
             partition_bits: 8,

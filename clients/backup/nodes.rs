@@ -35,6 +35,8 @@ pub struct Target<'a> {
 
 pub struct Nodes {
     pub cluster: String,
+    /// The active cluster version.
+    pub version: u16,
     pub ring: RingDescription,
     /// The nodes that have data, reply, and are not rebuilding.
     pub up: BTreeMap<NodeId, Client>,
@@ -70,7 +72,7 @@ impl Nodes {
             }
         }
         down.retain(|node, _| !up.contains_key(node));
-        Ok(Self { cluster: client.cluster_id().to_string(), ring, up, down })
+        Ok(Self { cluster: client.cluster_id().to_string(), version: members.version, ring, up, down })
     }
 
     pub fn partition_bits(&self) -> u8 {

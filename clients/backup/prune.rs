@@ -6,7 +6,8 @@ use serde::Serialize;
 use crate::error::BackupError;
 use crate::host::Files;
 use crate::manifest::Manifest;
-use crate::repository::{Listed, Repository, writer_of};
+use crate::repository::{Listed, Repository};
+use crate::slice_index::writer_of;
 use crate::verify::verify;
 
 /// An unfinished backup that has saved a checkpoint within this many seconds may still be running.

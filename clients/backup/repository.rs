@@ -9,7 +9,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -19,11 +19,14 @@ use cartwheel::store::SliceId;
 use crate::error::BackupError;
 use crate::host::{Event, Files, Host, Storage};
 use crate::leaves::Leaves;
-use crate::manifest::{Manifest, checksum, number_of};
-use crate::slice_index::Segment;
+use crate::manifest::{Format, Manifest, checksum, number_of};
+use crate::slice_index::{Contents, SEGMENT_LEN, Segment};
 
 /// The first bytes of a file encrypted with age.
 const ENCRYPTED: &[u8] = b"age-encryption.org/";
+
+/// zstd's default, which compresses JSON at about 200 MB/s on one core.
+const ZSTD_LEVEL: i32 = 3;
 
 pub struct Repository {
     /// The location as the operator has written it.
@@ -83,7 +86,7 @@ impl Repository {
             return Err(BackupError::Encrypted { location: self.name.clone() });
         }
         if let Some(found) = Manifest::other_format(&bytes) {
-            return Err(BackupError::OtherFormat { backup: id.clone(), found, supported: crate::manifest::FORMAT });
+            return Err(BackupError::OtherFormat { backup: id.clone(), found, supported: Format::Compressed.name() });
         }
         let manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
         if manifest.id != *id {
@@ -173,9 +176,17 @@ impl Repository {
         })
     }
 
-    /// Reads a segment, and verifies its checksum.
+    /// Reads the packed records of a segment, and verifies their checksum.
     pub(crate) async fn read_segment(&self, segment: &Segment) -> Result<Bytes, BackupError> {
-        let bytes = self.read(&segment.file).await?;
+        let mut bytes = self.read(&segment.file).await?;
+        if let Some(contents) = &segment.contents {
+            // The buffer grows with the output, so a wrong length in a manifest allocates nothing.
+            let mut packed = Vec::with_capacity(contents.len.min(SEGMENT_LEN) as usize);
+            let read = zstd::Decoder::with_buffer(&bytes[..])
+                .and_then(|frame| frame.take(contents.len + 1).read_to_end(&mut packed));
+            read.map_err(|cause| self.damaged(&segment.file, cause))?;
+            bytes = packed.into();
+        }
         if checksum(&bytes) == segment.checksum {
             Ok(bytes)
         } else {
@@ -183,23 +194,27 @@ impl Repository {
         }
     }
 
-    /// Writes the packed records of these leaves as a segment of the backup `id`.
+    /// Writes the packed records of these leaves as a segment of the backup `id`; compressed if it has `contents`.
     pub(crate) async fn write_segment(
         &self,
         id: &str,
         SliceId { partition, keyspace }: SliceId,
         current: Leaves,
-        records: Bytes,
+        (records, contents): (Bytes, Option<Contents>),
     ) -> Result<Segment, BackupError> {
         let checksum = checksum(&records);
         let file = format!("segments/{id}/{}-{keyspace}-{checksum}.segment", partition.0);
         let written = self.written.borrow().get(&file).copied();
         let bytes = match written {
             Some(bytes) => bytes,
+            None if contents.is_some() => {
+                let frame = zstd::bulk::compress(&records, ZSTD_LEVEL);
+                self.write(&file, frame.map_err(|cause| self.failed("compress", &file, cause))?.into()).await?
+            }
             None => self.write(&file, records).await?,
         };
         self.written.borrow_mut().insert(file.clone(), bytes);
-        Ok(Segment { file, bytes, checksum, leaves: current.count(), current })
+        Ok(Segment { file, bytes, checksum, leaves: current.count(), current, contents })
     }
 
     pub(crate) async fn remove(&self, file: &str) -> Result<(), BackupError> {
@@ -240,12 +255,6 @@ impl Repository {
     fn path(&self, file: &str) -> String {
         format!("{}/{file}", self.name)
     }
-}
-
-/// The backup that has written a segment file; `None` for a file that no backup has written.
-pub fn writer_of(file: &str) -> Option<&str> {
-    let (id, name) = file.strip_prefix("segments/")?.split_once('/')?;
-    (name.ends_with(".segment") || name.ends_with(".partial")).then_some(id)
 }
 
 fn is_of_manifest(ending: &str) -> bool {

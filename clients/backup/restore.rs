@@ -4,6 +4,8 @@ use cartwheel::message::client::ExportedMetadata;
 use cartwheel::message::client::{AccessKey, ExportedUser, UserDescription};
 use std::cell::RefCell;
 use std::num::NonZeroU64;
+use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -19,6 +21,7 @@ use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
 use crate::nodes::Target;
 use crate::restore_table::note_time_to_live;
+use crate::slice_records::SliceRecords;
 use crate::slice_writer::SliceWriter;
 use crate::verify::{Gap, intact_part};
 use crate::{BackupError, Repository};
@@ -174,8 +177,14 @@ async fn write_segments(
 ) -> Result<Totals, BackupError> {
     let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), rate);
     let writer = SliceWriter { nodes, repository, manifest, meter, now, expected: RefCell::default() };
-    let writes = manifest.segments().map(|(index, segment)| writer.write(index.slice(), segment));
-    let (mut writes, mut totals) = (stream::iter(writes).buffer_unordered(SEGMENTS_AT_ONCE), Totals::default());
+    let slices = stream::iter(&manifest.slices).then(|index| SliceRecords::open(repository, manifest, index));
+    let segments = slices.map_ok(|slice| {
+        let (count, slice) = (slice.index.segments.len(), Rc::new(slice));
+        stream::iter(0..count).map(move |position| Ok::<_, BackupError>((Rc::clone(&slice), position)))
+    });
+    let write = async |(slice, position): (Rc<SliceRecords<'_>>, usize)| writer.write(&slice, position).await;
+    let mut writes = pin!(segments.try_flatten().map_ok(write).try_buffer_unordered(SEGMENTS_AT_ONCE));
+    let mut totals = Totals::default();
     while let Some(own) = writes.try_next().await? {
         totals += own;
         writer.meter.step();

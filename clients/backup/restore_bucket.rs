@@ -16,7 +16,6 @@ use cartwheel::register::UnresolvedWrite;
 use cartwheel::store::SliceId;
 use cartwheel::table::KeySchema;
 use cartwheel::time::WallTime;
-use cartwheel::transfer::Page;
 use cartwheel::version::Record;
 use cartwheel_client::{BucketUpdate, Client, Error};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -29,7 +28,7 @@ use crate::nodes::Target;
 use crate::repository::Repository;
 use crate::restore::{RestoreOptions, Restored};
 use crate::restore_table::{self, Indexes};
-use crate::slice_index::{Segment, SliceIndex};
+use crate::slice_records::SliceRecords;
 use crate::verify::intact_part;
 
 const KEYS_AT_ONCE: usize = 32;
@@ -66,7 +65,7 @@ pub async fn restore_bucket(
     check_target(target.client, &policy).await?;
     let of_bucket = Manifest {
         buckets: vec![original.clone()],
-        ..manifest.without(|index, _| index.keyspace != original.keyspace())
+        ..manifest.without(|index, segment| index.keyspace != original.keyspace() || !segment.may_have(original.id))
     };
     let source = Source { repository, whole: manifest, bucket: original };
     let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
@@ -112,26 +111,29 @@ async fn write_keys(
     let repository = source.repository;
     let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), options.rate);
     let (mut totals, mut failed, bucket) = (Totals::default(), 0, policy.name.clone());
-    for segment in manifest.segments() {
-        let keys = source.read(segment, WallTime(now_ms(client)), &mut totals).await?;
-        let writes = stream::iter(keys).map(async |(key, values)| {
-            let bytes = key.len() + values.iter().map(|value| value.bytes.len()).sum::<usize>();
-            meter.pace(bytes).await;
-            let written = write(&client.bucket(&policy.name), policy, &key, values).await;
-            written.map(|()| bytes as u64).map_err(|cause| (key.escape_ascii().to_string(), Box::new(cause)))
-        });
-        let mut writes = writes.buffer_unordered(KEYS_AT_ONCE);
-        while let Some(written) = writes.next().await {
-            match written {
-                Ok(bytes) => totals += Totals { records: 1, bytes, ..Totals::default() },
-                Err((key, cause)) if failed < FAILURES_MAX && is_of_one_key(&cause, policy) => {
-                    failed += 1;
-                    repository.note(&format!("the key {key} was not restored: {cause}"));
+    for index in &manifest.slices {
+        let slice = SliceRecords::open(repository, manifest, index).await?;
+        for position in 0..index.segments.len() {
+            let keys = source.read(&slice, position, WallTime(now_ms(client)), &mut totals).await?;
+            let writes = stream::iter(keys).map(async |(key, values)| {
+                let bytes = key.len() + values.iter().map(|value| value.bytes.len()).sum::<usize>();
+                meter.pace(bytes).await;
+                let written = write(&client.bucket(&policy.name), policy, &key, values).await;
+                written.map(|()| bytes as u64).map_err(|cause| (key.escape_ascii().to_string(), Box::new(cause)))
+            });
+            let mut writes = writes.buffer_unordered(KEYS_AT_ONCE);
+            while let Some(written) = writes.next().await {
+                match written {
+                    Ok(bytes) => totals += Totals { records: 1, bytes, ..Totals::default() },
+                    Err((key, cause)) if failed < FAILURES_MAX && is_of_one_key(&cause, policy) => {
+                        failed += 1;
+                        repository.note(&format!("the key {key} was not restored: {cause}"));
+                    }
+                    Err((key, cause)) => return Err(BackupError::Interrupted { bucket, key, cause }),
                 }
-                Err((key, cause)) => return Err(BackupError::Interrupted { bucket, key, cause }),
             }
+            meter.step();
         }
-        meter.step();
     }
     if failed > 0 {
         return Err(BackupError::KeysFailed { bucket, failed });
@@ -149,8 +151,11 @@ pub async fn values_of(
     let bucket = bucket_in(manifest, name)?;
     let source = Source { repository, whole: manifest, bucket };
     let mut keys = Vec::new();
-    for segment in manifest.segments().filter(|(index, _)| index.keyspace == bucket.keyspace()) {
-        keys.extend(source.read(segment, now, &mut Totals::default()).await?);
+    for index in manifest.slices.iter().filter(|index| index.keyspace == bucket.keyspace()) {
+        let slice = SliceRecords::open(repository, manifest, index).await?;
+        for position in 0..index.segments.len() {
+            keys.extend(source.read(&slice, position, now, &mut Totals::default()).await?);
+        }
     }
     Ok(keys)
 }
@@ -199,13 +204,14 @@ impl Source<'_> {
     /// Counts expired values and discarded intents in `totals`.
     async fn read(
         &self,
-        segment: (&SliceIndex, &Segment),
+        slice: &SliceRecords<'_>,
+        position: usize,
         now: WallTime,
         totals: &mut Totals,
     ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
         let now = self.bucket.time_of_expiry(now);
         let mut keys = Vec::new();
-        for (key, record) in self.records(segment, self.bucket.id).await? {
+        for (key, record) in self.records(slice, position, self.bucket.id).await? {
             if let Some(write) = UnresolvedWrite::of(&record) {
                 let address = KeyAddress { bucket: self.bucket.id, key: key.clone() };
                 let decided = self.transaction_record(write.transaction_record()).await?;
@@ -228,18 +234,16 @@ impl Source<'_> {
     /// The current records of one bucket in a segment.
     async fn records(
         &self,
-        (index, segment): (&SliceIndex, &Segment),
+        slice: &SliceRecords<'_>,
+        position: usize,
         bucket: BucketId,
     ) -> Result<Vec<(Bytes, Record)>, BackupError> {
-        let Self { repository, whole, .. } = self;
-        let (packed, bits) = (repository.read_segment(segment).await?, whole.partition_bits);
+        let file = &slice.index.segments[position].file;
         let mut records = Vec::new();
-        for (key, record) in
-            Page::unpack(&packed, index.slice(), bits).map_err(|cause| repository.damaged(&segment.file, cause))?
-        {
-            if key.bucket() == bucket && segment.current.contains(leaf_of(key.hash(), bits)) {
-                let record = Record::decode(&record).map_err(|cause| repository.damaged(&segment.file, cause))?;
-                records.push((key.key(), record));
+        for (key, record) in slice.read(position).await?.records {
+            if key.bucket() == bucket {
+                records
+                    .push((key.key(), Record::decode(&record).map_err(|cause| self.repository.damaged(file, cause))?));
             }
         }
         Ok(records)
@@ -252,11 +256,16 @@ impl Source<'_> {
         };
         let (hash, bits) = (KeyHash::of(bucket.id, &address.key), self.whole.partition_bits);
         let slice = SliceId { partition: hash.partition(bits), keyspace: bucket.keyspace() };
-        for (index, segment) in self.whole.segments() {
-            if index.slice() != slice || !segment.current.contains(leaf_of(hash, bits)) {
-                continue;
-            }
-            let records = match self.records((index, segment), bucket.id).await {
+        let Some(mut index) = self.whole.slices.iter().find(|index| index.slice() == slice).cloned() else {
+            return Ok(None);
+        };
+        index.segments.retain(|segment| segment.current.contains(leaf_of(hash, bits)) && segment.may_have(bucket.id));
+        let slice = match SliceRecords::open(self.repository, self.whole, &index).await {
+            Err(BackupError::Damaged { .. }) => return Ok(None),
+            slice => slice?,
+        };
+        for position in 0..index.segments.len() {
+            let records = match self.records(&slice, position, bucket.id).await {
                 Err(BackupError::Damaged { .. }) => continue,
                 records => records?,
             };

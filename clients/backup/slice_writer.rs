@@ -1,7 +1,7 @@
 //! The restore of one segment: its current records go to every owner in the new cluster.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,6 +22,7 @@ use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
 use crate::slice_index::Segment;
+use crate::slice_records::{SegmentRecords, SliceRecords};
 use crate::{BackupError, Repository};
 
 /// The most packed bytes that fit into a client frame, with the other fields of the request.
@@ -43,20 +44,15 @@ pub struct SliceWriter<'a> {
 }
 
 impl SliceWriter<'_> {
-    pub async fn write(&self, slice: SliceId, segment: &Segment) -> Result<Totals, BackupError> {
-        let packed = self.repository.read_segment(segment).await?;
-        let bits = self.manifest.partition_bits;
-        let records = Page::unpack(&packed, slice, bits);
-        let mut records = records.map_err(|cause| self.repository.damaged(&segment.file, cause))?;
-        let unpacked = records.len();
-        let buckets = BTreeSet::from_iter(self.manifest.buckets.iter().map(|bucket| bucket.id));
-        records
-            .retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)) && buckets.contains(&key.bucket()));
+    /// Writes the segment at a position of a slice's index.
+    pub async fn write(&self, source: &SliceRecords<'_>, position: usize) -> Result<Totals, BackupError> {
+        let (slice, segment) = (source.index.slice(), &source.index.segments[position]);
+        let SegmentRecords { records, packed, is_whole } = source.read(position).await?;
         let mut totals = Totals { expired_values: self.expired_values(&records), ..Totals::default() };
         if packed.len() <= PACKED_LEN_MAX {
             records.iter().for_each(|(key, record)| self.expect(key, record));
             // No record was filtered out and the partitions are the same: send the segment as it is.
-            if records.len() == unpacked && bits == self.nodes.partition_bits() {
+            if is_whole && self.manifest.partition_bits == self.nodes.partition_bits() {
                 totals += self.write_packed(slice, packed).await?;
                 return Ok(totals);
             }

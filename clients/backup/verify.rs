@@ -9,6 +9,7 @@ use crate::error::BackupError;
 use crate::manifest::Manifest;
 use crate::meter::Meter;
 use crate::repository::Repository;
+use crate::slice_index::Segment;
 
 const FILES_AT_ONCE: usize = 4;
 
@@ -47,8 +48,28 @@ pub async fn intact_part(
         Some(first) if !is_partial => {
             Err(BackupError::Incomplete { backup: manifest.id.clone(), files: gaps.len(), first: first.error.clone() })
         }
-        _ => Ok((manifest.without(|_, segment| gaps.iter().any(|gap| gap.file == segment.file)), gaps)),
+        _ => Ok((without_gaps(manifest, &gaps), gaps)),
     }
+}
+
+/// The backup without some segments. Without a delta, the other records of its leaves may be replaced or deleted ones,
+/// so they are left out too.
+fn without_gaps(manifest: &Manifest, gaps: &[Gap]) -> Manifest {
+    let is_gap = |segment: &Segment| gaps.iter().any(|gap| gap.file == segment.file);
+    let mut rest = manifest.clone();
+    for index in &mut rest.slices {
+        for position in 0..index.segments.len() {
+            let (earlier, later) = index.segments.split_at_mut(position);
+            let delta = &later[0];
+            if delta.is_delta() && is_gap(delta) {
+                for segment in earlier.iter_mut().filter(|segment| segment.shares_a_bucket_with(delta)) {
+                    segment.current = segment.current.without(delta.current);
+                }
+            }
+        }
+        index.segments.retain(|segment| !is_gap(segment));
+    }
+    rest
 }
 
 /// Reads every segment, returns the missing and damaged ones, and updates the repository's damage marks to match.
@@ -74,7 +95,7 @@ async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZero
                 buckets: manifest
                     .buckets
                     .iter()
-                    .filter(|bucket| bucket.keyspace() == index.keyspace)
+                    .filter(|bucket| bucket.keyspace() == index.keyspace && segment.may_have(bucket.id))
                     .map(|bucket| bucket.name.clone())
                     .collect(),
                 bytes: segment.bytes,

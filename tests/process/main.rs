@@ -8,6 +8,7 @@
 mod addresses;
 mod backup;
 mod backup_beside;
+mod backup_deltas;
 mod backup_repository;
 mod backup_s3;
 mod bad_input;
@@ -24,6 +25,7 @@ mod data_types;
 mod dev;
 mod dev_refused;
 mod drain;
+mod erasure;
 mod exit_codes;
 mod failing_sync;
 mod fixed_settings;

@@ -28,6 +28,7 @@ pub mod interleavings;
 pub mod interrupted_transfers;
 pub mod keys;
 pub mod large_clusters;
+pub mod large_stores;
 pub mod last_writers;
 pub mod late_answers;
 pub mod late_read_repair;

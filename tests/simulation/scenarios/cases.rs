@@ -245,3 +245,25 @@ fn a_rebuild_recovers_in_flight_writes_that_the_lost_store_acknowledged() {
     assert_clean(cases::lost_stores::wipe_during_first_write);
     assert_clean(cases::lost_stores::wipe_during_write);
 }
+
+#[test]
+fn a_difference_that_the_key_logs_lack_is_repaired_by_its_leaf() {
+    cases::large_stores::difference_beyond_the_key_logs(1).run().assert_clean();
+}
+
+#[test]
+fn a_repair_by_key_logs_removes_a_value_that_the_peers_have_purged() {
+    cases::large_stores::old_copy_after_a_purge(1).run().assert_clean();
+}
+
+#[test]
+fn tombstones_are_purged_while_the_scrub_is_paused() {
+    cases::large_stores::deletes_without_the_scrub(1).run().assert_clean();
+}
+
+#[test]
+fn an_erasure_waits_for_the_deletes_that_an_owner_has_missed() {
+    let report = cases::large_stores::erasure_beside_a_stale_owner(1).run();
+    report.assert_clean();
+    assert!(report.history.happened.contains_key("a store that has ended an erasure"));
+}
