@@ -34,7 +34,7 @@ const MEMTABLE_FILTER_SHARE: f64 = 0.02;
 const BLOCK_HASH_RATIO: f64 = 0.75;
 
 /// The uncompressed size of a block of records. With twice RocksDB's default, zstd saves 5 % more, and compactions and
-/// scans take a fifth less time; a read from the disk takes up to 4 µs more (decision 101).
+/// scans take a fifth less time; a read from the disk takes up to 4 µs more (decision 99).
 const BLOCK_BYTES: usize = 8 * 1024;
 
 /// The size of a partition of a table's index. Only the index of the partitions stays in memory, so a read from the
