@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use cartwheel::store::{Family, StoreError, StoreOperation};
 use rocksdb::properties::{
-    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES, NUM_ENTRIES_ACTIVE_MEM_TABLE,
-    NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
+    BACKGROUND_ERRORS, LIVE_SST_FILES_SIZE, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
+    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
 use rocksdb::{DBCompressionType, FlushOptions, LiveFile};
 
@@ -30,6 +30,12 @@ impl Engine {
 
     pub(crate) fn last_level_compression(&self) -> DBCompressionType {
         if self.has_zstd.load(Relaxed) { DBCompressionType::Zstd } else { DBCompressionType::Lz4 }
+    }
+
+    /// The size of the tables of records.
+    pub(crate) fn table_bytes(&self) -> u64 {
+        let handle = self.handle(Family::Objects, StoreOperation::Read).ok();
+        handle.and_then(|handle| self.db.property_int_value_cf(handle, LIVE_SST_FILES_SIZE).ok()?).unwrap_or(0)
     }
 
     /// Counts the entries from RocksDB's statistics, without reading a record.

@@ -17,8 +17,8 @@ use cartwheel::time::Moment;
 use cartwheel::transfer::SliceState;
 
 use super::context::NodeContext;
-use super::exchange::ExchangeError;
 use super::exchange::Exchanges;
+use super::exchange_error::ExchangeError;
 use super::gc::{ExchangeEnded, GcActor};
 use super::scheduler::RESUME_POLL;
 use crate::bridge::Call;

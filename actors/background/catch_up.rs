@@ -13,7 +13,8 @@ use cartwheel::ring::Ring;
 use cartwheel::store::SliceId;
 
 use super::context::NodeContext;
-use super::exchange::{ExchangeError, Exchanges};
+use super::exchange::Exchanges;
+use super::exchange_error::ExchangeError;
 use crate::shard::AtReplica;
 
 /// The pause between two attempts, which bounds their cost however often rounds change.

@@ -37,13 +37,13 @@ enum Blocker {
     Rebuild,
     #[error("the end of the restore")]
     Restore,
-    #[error("a GC round of {0} slices, which needs every node up: see the job gc")]
+    #[error("a GC round of {0} slices, which takes minutes, or until a down node is back: see `cartwheel jobs --all`")]
     GcRound(usize),
     #[error("the end of the time in which clients may retry: {0} s")]
     Retries(u64),
     #[error("the handoff of hints and of records that this node does not own")]
     Handoff,
-    #[error("the purge of tombstones in the bucket {0}: see the job gc")]
+    #[error("the purge of tombstones in the bucket {0}: see `cartwheel jobs --all`")]
     Purge(String),
     #[error("the retention of the change feed of the bucket {0}, or the purge of its tombstones")]
     FeedRetention(String),
@@ -103,7 +103,7 @@ impl CompactionJob<'_> {
             Some(state) => state,
             None => Compaction::at_activation(self.records(ring.slices()).await? > 0),
         };
-        let state = state.following(ring.erase_before());
+        let state = state.following(ring.erase_before(), ring.layout().view().epoch);
         node.rebuild.set_compaction(state);
         if state.phase == CompactionPhase::Done {
             return Ok(Some(state.phase));
@@ -142,8 +142,14 @@ impl CompactionJob<'_> {
         node.scheduler.set_wait(JobKind::Compaction, None);
         // The state must not reach the disk before the writes of the step.
         node.barrier().await?;
-        node.rebuild.set_compaction(state.advanced(*step.end(), partitions));
+        let next = state.advanced(*step.end(), partitions);
+        node.rebuild.set_compaction(next);
         node.save_store_state().await?;
+        match (next.phase, next.erases_before) {
+            (CompactionPhase::Done, Some(WallTime(before_ms))) => tracing::info!(before_ms, "an erasure has ended"),
+            (CompactionPhase::Done, None) => tracing::info!("the compaction after the upgrade has ended"),
+            _ => {}
+        }
         Ok(Some(state.phase))
     }
 
@@ -253,7 +259,7 @@ impl CompactionJob<'_> {
             let is_later = |before: WallTime| {
                 Record::feed_dot(record).is_some_and(|dot| u64::from(dot.time.seconds) * 1000 > before.0)
             };
-            if is_intact && !before.is_some_and(is_later) {
+            if is_intact && !ring.is_deleted(key.bucket()) && !before.is_some_and(is_later) {
                 TombstoneEntry::add(&mut entries, &key, TombstoneEntry::SWEPT, record);
             }
             if let Some(action) = action {

@@ -17,7 +17,7 @@ use futures::future::join;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 
 use super::context::NodeContext;
-use super::exchange::ExchangeError;
+use super::exchange_error::ExchangeError;
 use crate::shard::AtReplica;
 
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(250);

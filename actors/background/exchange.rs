@@ -11,9 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use cartwheel::background::{Paused, RemoteLoad};
+use cartwheel::background::RemoteLoad;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;
@@ -23,72 +22,21 @@ use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found, PullError};
+use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found};
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
 use cartwheel::time::WallTime;
-use cartwheel::transfer::{PageError, Rebalance};
+use cartwheel::transfer::Rebalance;
 use cartwheel::version::Origin;
 
 use super::NodeContext;
+use super::exchange_error::{ExchangeError, REPLY_TIMEOUT};
 use super::key_pulls::KeyPulls;
 use super::record_pulls::Pulled;
 use super::record_pulls::RecordPulls;
 use super::recovery::Fences;
 use super::streams::SliceStreams;
-use crate::bridge::CallError;
 use crate::runtime::post;
 use crate::shard::JoinClocks;
-
-/// The timeout of a reply: a page of records from a slow disk takes a second.
-pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Why an exchange ended early.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ExchangeError {
-    #[error(transparent)]
-    Peer(#[from] CallError),
-    /// This node could not read its own trees or records.
-    #[error(transparent)]
-    Own(#[from] RequestError),
-    /// The peer sent hashes for other tree nodes than requested.
-    #[error("the peer sent hashes for the wrong Merkle tree nodes")]
-    OtherSums,
-    #[error("the layout has changed, or a rebuild has begun")]
-    Outdated,
-    #[error(transparent)]
-    Paused(#[from] Paused),
-    /// The disk is too full to accept a transfer.
-    #[error("the disk has only {} MiB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / (1024 * 1024))]
-    DiskLow(DiskUsage),
-    /// A page of the peer's records is damaged.
-    #[error(transparent)]
-    Page(#[from] PageError),
-    /// The peer's records could not be merged.
-    #[error(transparent)]
-    Pull(#[from] PullError),
-}
-
-impl ExchangeError {
-    /// Whether the cause is a down peer, a nearly full disk or a paused job. These causes are reported elsewhere.
-    pub(super) fn is_outage(&self) -> bool {
-        matches!(self, Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_) | Self::Paused(_) | Self::Outdated)
-    }
-
-    /// Whether the error aborts the whole exchange.
-    pub(super) fn is_final(&self) -> bool {
-        self.is_outage() || matches!(self, Self::Pull(PullError::Reopened))
-    }
-
-    /// The outcome of the step that failed with this error.
-    fn as_end(&self) -> Ended {
-        match self {
-            Self::Peer(CallError::TimedOut { .. } | CallError::Refused(RequestError::TimedOut { .. })) => {
-                Ended::TimedOut
-            }
-            _ => Ended::Failed,
-        }
-    }
-}
 
 #[derive(Clone, Copy)]
 pub(super) struct Exchanges<'a>(pub(super) &'a NodeContext);

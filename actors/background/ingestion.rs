@@ -11,7 +11,7 @@ use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, BulkStep, Command, ReplicaError};
 use cartwheel::store::{Durability, Family, Peek, Range, SliceId, StoredKey, Table};
 use cartwheel::transfer::NewTable;
-use cartwheel::version::ConflictRule;
+use cartwheel::version::{ConflictRule, Record};
 use tokio::sync::{mpsc, oneshot};
 
 use super::context::NodeContext;
@@ -53,9 +53,12 @@ impl Ingestion<'_> {
         }
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
         let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.0.ring());
-        let table = records.finish(&clock, |key| {
+        let mut table = records.finish(&clock, |key| {
             ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.keyspace() == slice.keyspace)
         });
+        for (_, record) in &mut table.records {
+            *record = Record::without_replies_before(std::mem::take(record), ring.erase_before());
+        }
         let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
         if stored > 0 {
             hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?))).await?;

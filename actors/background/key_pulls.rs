@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cartwheel::background::{ClientLoad, RemoteLoad, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::is_below_watermark;
-use cartwheel::merkle::{RecentChanges, leaf_of};
+use cartwheel::merkle::{KEY_LOG_BLOCK_LEN, RecentChanges, leaf_of};
 use cartwheel::message::client::{JobKind, KeyLogPage, KeyLogRead, RequestError};
 use cartwheel::message::tree::{KeysPull, KeysPulled};
 use cartwheel::node::NodeId;
@@ -16,7 +16,8 @@ use cartwheel::store::{RangeRead, SliceId, StoredKey};
 use cartwheel::version::Record;
 
 use super::NodeContext;
-use super::exchange::{ExchangeError, Exchanges, REPLY_TIMEOUT};
+use super::exchange::Exchanges;
+use super::exchange_error::{ExchangeError, REPLY_TIMEOUT};
 use super::record_pulls::{Pulled, RecordPulls};
 use super::trees::Trees;
 
@@ -120,9 +121,9 @@ impl KeyPulls<'_> {
             let permit = self.0.scheduler.admit(kind).await?;
             let mut bytes = 0;
             if let Some(request) = peer_request {
+                bytes = u64::from(request.blocks) * KEY_LOG_BLOCK_LEN;
                 let page = self.0.peers.call_within(peer, request, REPLY_TIMEOUT).await?;
                 check_origins(page.origins_digest, exchange)?;
-                bytes = page.changes.len() as u64;
                 there.add(page);
             }
             if let Some(request) = own_request {

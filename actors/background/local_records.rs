@@ -18,7 +18,7 @@ use cartwheel::transaction::UnresolvedTransaction;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
-use super::exchange::REPLY_TIMEOUT;
+use super::exchange_error::REPLY_TIMEOUT;
 use crate::cluster::AskForBuckets;
 use crate::frames::ReplyTo;
 use crate::shard::{Requester, Resolve};
@@ -121,8 +121,13 @@ impl LocalRecords<'_> {
             return Delivered::default();
         }
         let keys = records.iter().filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
-        let keys = keys.filter(|key| ring.is_deleted(key.bucket()));
-        let actions: Vec<_> = keys.filter_map(|key| Some((self.local_target(key)?, Action::Discard))).collect();
+        self.discard(keys.filter(|key| ring.is_deleted(key.bucket())).collect()).await
+    }
+
+    /// Discards the records of some keys of deleted buckets.
+    pub(super) async fn discard(self, keys: Vec<StoredKey>) -> Delivered {
+        let actions: Vec<_> =
+            keys.into_iter().filter_map(|key| Some((self.local_target(key)?, Action::Discard))).collect();
         let tried = u32::try_from(actions.len()).unwrap_or(u32::MAX);
         Delivered { tried, delivered: self.execute(actions).await }
     }

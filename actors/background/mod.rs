@@ -20,6 +20,7 @@ mod dedup_backfill;
 mod deleted_buckets;
 mod deliveries;
 mod exchange;
+mod exchange_error;
 mod expiry;
 mod gc;
 mod hint_store;

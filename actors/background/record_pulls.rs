@@ -14,7 +14,8 @@ use cartwheel::store::StoredKey;
 use cartwheel::version::Record;
 
 use super::NodeContext;
-use super::exchange::{ExchangeError, Exchanges, REPLY_TIMEOUT};
+use super::exchange::Exchanges;
+use super::exchange_error::{ExchangeError, REPLY_TIMEOUT};
 use super::local_records::LocalRecords;
 use super::trees::Trees;
 

@@ -153,12 +153,14 @@ impl Handler<Call<Jobs>> for SchedulerActor {
         self.dispatch(context);
         let now = self.shards.clock.now();
         let kinds = JobKind::ALL.into_iter().filter(|kind| kind.is_of_version_1());
+        let erased_before = self.rebuild.compaction().and_then(|state| state.erased_before);
         Ok(JobsDescription {
             node: self.shards.node,
             jobs: kinds.map(|kind| self.scheduler.describe(kind, now)).collect(),
             index: Some(self.scheduler.describe(JobKind::Index, now)),
             compaction: Some(self.scheduler.describe(JobKind::Compaction, now)),
-            erased_before_ms: self.rebuild.compaction().and_then(|state| state.erased_before).map(|time| time.0),
+            erased_before_ms: erased_before.map(|time| time.0),
+            is_erasing: self.shards.ring.read().erase_before() > erased_before,
         })
     }
 }

@@ -25,7 +25,7 @@ use futures::{StreamExt, TryStreamExt};
 
 use super::context::NodeContext;
 use super::exchange::Exchanges;
-use super::exchange::{ExchangeError, REPLY_TIMEOUT};
+use super::exchange_error::{ExchangeError, REPLY_TIMEOUT};
 use super::ingestion::COMPACTION_POLL;
 use super::ingestion::Ingestion;
 use crate::bridge::CallError;

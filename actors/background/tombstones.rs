@@ -55,7 +55,9 @@ impl TombstoneIndex<'_> {
         while let Some(first) = self.first_from(from.clone()).await? {
             let slice = first.key.slice();
             let watermark = self.0.published.gc_watermark.current().get(&slice).cloned();
-            if !self.0.ring().placement(slice).owners().contains(&self.0.node) {
+            let ring = self.0.ring();
+            let has_buckets = ring.buckets_in(slice.keyspace).next().is_some();
+            if !has_buckets || !ring.placement(slice).owners().contains(&self.0.node) {
                 self.scan(gc, (slice, from), None).await?;
             } else if let Some(watermark) = watermark
                 && scans.is_due(slice, &watermark, self.0.now())
@@ -84,7 +86,8 @@ impl TombstoneIndex<'_> {
             let read = self.read(from..TombstoneEntry::end_of_slice(slice), ENTRIES_PER_STEP).await?;
             let page =
                 TombstonePage::of(&read, &self.0.ring(), watermark.map(|clock| &**clock), self.0.cluster_clock.now());
-            let outcome = self.purge(page.purgeable, page.discardable).await?;
+            let mut outcome = self.purge(page.purgeable).await?;
+            outcome += LocalRecords(self.0).discard(page.discardable).await;
             let bytes = read.entries.iter().map(|(entry, _)| entry.len() as u64).sum();
             permit.finish(StepReport { outcome, bytes, delay_factor: 1, ..StepReport::default() });
             if outcome.delivered < outcome.tried {
@@ -102,7 +105,7 @@ impl TombstoneIndex<'_> {
         Ok(Some(kept))
     }
 
-    async fn purge(self, purgeable: Vec<StoredKey>, discardable: Vec<StoredKey>) -> Result<Delivered, RequestError> {
+    async fn purge(self, purgeable: Vec<StoredKey>) -> Result<Delivered, RequestError> {
         let (records, mut actions) = (LocalRecords(self.0), Vec::new());
         let mut keys = Vec::new();
         for key in purgeable {
@@ -119,10 +122,6 @@ impl TombstoneIndex<'_> {
             if let Some(watermark) = watermarks.get(&key.slice()) {
                 actions.push((target, Action::Purge(Arc::clone(watermark))));
             }
-        }
-        for target in discardable.into_iter().filter_map(|key| records.local_target(key)) {
-            tried += 1;
-            actions.push((target, Action::Discard));
         }
         Ok(Delivered { tried, delivered: records.execute(actions).await })
     }

@@ -15,8 +15,8 @@ use cartwheel::repair::Exchanged;
 use cartwheel::transfer::Rebalance;
 
 use super::context::NodeContext;
-use super::exchange::ExchangeError;
 use super::exchange::Exchanges;
+use super::exchange_error::ExchangeError;
 use super::recovery::Fences;
 
 /// How often the idle actor checks for a rebuild. A change of the layout wakes the actor at once.

@@ -200,6 +200,7 @@ impl ReplicaActor {
         let ring = self.parts.ring.read();
         if ring.active_version() >= VERSION_OF_1_2 {
             self.machine.enable_version_3(self.parts.key_log_records_min);
+            self.machine.update_erasure(ring.erase_before());
         }
         let writer = self.machine.log_writer();
         if !Arc::ptr_eq(&writer.buckets, ring.feeds()) {

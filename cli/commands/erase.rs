@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_secs(1);
 ///
 /// A delete hides a value at once, but the value can stay in a file for a long time. This command deletes no key. It
 /// makes each node wait until it has every delete until now, drop the replies that it keeps for retries, purge the
-/// tombstones, and rewrite all its files. That takes at least six minutes, and needs every node up. The job `compaction`
+/// tombstones, and rewrite all its files. That takes some minutes at least, and needs every node up. The job `compaction`
 /// does the work, also after this command has ended. Backups keep what they have: make the next one with --full, and
 /// prune the older ones.
 #[derive(Debug, Args)]
@@ -104,7 +104,7 @@ impl Report {
 impl NodeErasure {
     fn of(NodeReply { node, reply, error, .. }: NodeReply<JobsDescription>, before_ms: Option<u64>) -> Self {
         let Some(jobs) = reply else {
-            let waits_for = Some(format!("its own return: {}", error.unwrap_or_default()));
+            let waits_for = Some(format!("its start, since it seems to be down ({})", error.unwrap_or_default()));
             return Self { node, is_complete: false, percent: None, waits_for };
         };
         if before_ms.is_some() && jobs.erased_before_ms >= before_ms {

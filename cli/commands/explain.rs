@@ -225,6 +225,6 @@ fn reason(wait: &TombstoneWait) -> String {
         TombstoneWait::FeedRetention { left_ms } => {
             format!("the change feed keeps it for another {} s", left_ms.div_ceil(1000))
         }
-        TombstoneWait::Scrub => "the next scrub purges it".to_owned(),
+        TombstoneWait::Scrub => "the next scan of the job gc or of the scrub purges it".to_owned(),
     }
 }

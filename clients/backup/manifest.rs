@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::slice_index::{Segment, SliceIndex};
 
 /// The format of a manifest, and of the segments that its backup writes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Format {
     /// Format 2, for a cluster that may return to release 1.1.
     #[default]
@@ -29,12 +29,8 @@ impl Format {
         }
     }
 
-    /// The checksum of a manifest's second line. From format 3 on it covers the name, which is one bit from the last.
-    fn checksum(self, body: &str) -> String {
-        match self {
-            Self::Plain => checksum(body.as_bytes()),
-            Self::Compressed => checksum([self.name(), body].concat().as_bytes()),
-        }
+    fn is_plain(&self) -> bool {
+        *self == Self::Plain
     }
 
     fn named(name: &str) -> Option<Self> {
@@ -44,8 +40,8 @@ impl Format {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The first line has it.
-    #[serde(skip)]
+    /// The first line has the format too, but no checksum.
+    #[serde(default, skip_serializing_if = "Format::is_plain")] // Only in maps.
     pub format: Format,
     /// The number of the backup in its repository, the start in UTC, and a random suffix.
     pub id: String,
@@ -155,7 +151,7 @@ impl Manifest {
 
     pub fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let body = serde_json::to_string(self)? + "\n";
-        Ok(format!("{} {}\n{body}", self.format.name(), self.format.checksum(&body)).into_bytes())
+        Ok(format!("{} {}\n{body}", self.format.name(), checksum(body.as_bytes())).into_bytes())
     }
 
     /// The format name of an intact manifest in another format; `None` if it is damaged, or in a known format.
@@ -163,8 +159,8 @@ impl Manifest {
         let (head, body) = str::from_utf8(bytes).ok()?.split_once('\n')?;
         let (format, stored) = head.split_once(' ')?;
         let number = format.strip_prefix("cartwheel-backup-")?;
-        let is_intact = [body, &[format, body].concat()].iter().any(|covered| stored == checksum(covered.as_bytes()));
-        (Format::named(format).is_none() && number.parse::<u16>().is_ok() && is_intact).then(|| format.to_owned())
+        (Format::named(format).is_none() && number.parse::<u16>().is_ok() && stored == checksum(body.as_bytes()))
+            .then(|| format.to_owned())
     }
 
     /// Decodes a manifest, or says how it is damaged.
@@ -173,10 +169,13 @@ impl Manifest {
         let (head, body) = text.split_once('\n').unwrap_or_default();
         let (format, stored) = head.split_once(' ').unwrap_or_default();
         let format = Format::named(format).ok_or_else(|| format!("its format is not {}", Format::Compressed.name()))?;
-        if stored != format.checksum(body) {
+        if stored != checksum(body.as_bytes()) {
             return Err("wrong checksum".to_owned());
         }
-        let manifest = Self { format, ..serde_json::from_str(body).map_err(|error| error.to_string())? };
+        let manifest: Self = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        if manifest.format != format {
+            return Err("its two lines have different formats".to_owned());
+        }
         // A manifest must not lead a command to files outside its repository.
         let is_inside = |file: &str| file.starts_with("segments/") && !file.contains("..");
         if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file)) {

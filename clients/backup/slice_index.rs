@@ -87,11 +87,6 @@ impl Segment {
         self.contents.as_ref().is_none_or(|contents| contents.buckets.contains(&bucket))
     }
 
-    /// Whether the segment may have records of a bucket that `other` has too.
-    pub fn shares_a_bucket_with(&self, other: &Self) -> bool {
-        self.contents.as_ref().is_none_or(|contents| contents.buckets.iter().any(|bucket| other.may_have(*bucket)))
-    }
-
     /// The bytes of the packed records.
     fn len(&self) -> u64 {
         self.contents.as_ref().map_or(self.bytes, |contents| contents.len)

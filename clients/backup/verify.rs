@@ -53,7 +53,7 @@ pub async fn intact_part(
 }
 
 /// The backup without some segments. Without a delta, the other records of its leaves may be replaced or deleted ones,
-/// so they are left out too.
+/// so they are left out too, in all buckets: an earlier delta may have the deletes of several.
 fn without_gaps(manifest: &Manifest, gaps: &[Gap]) -> Manifest {
     let is_gap = |segment: &Segment| gaps.iter().any(|gap| gap.file == segment.file);
     let mut rest = manifest.clone();
@@ -62,7 +62,7 @@ fn without_gaps(manifest: &Manifest, gaps: &[Gap]) -> Manifest {
             let (earlier, later) = index.segments.split_at_mut(position);
             let delta = &later[0];
             if delta.is_delta() && is_gap(delta) {
-                for segment in earlier.iter_mut().filter(|segment| segment.shares_a_bucket_with(delta)) {
+                for segment in earlier {
                     segment.current = segment.current.without(delta.current);
                 }
             }
@@ -95,7 +95,9 @@ async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZero
                 buckets: manifest
                     .buckets
                     .iter()
-                    .filter(|bucket| bucket.keyspace() == index.keyspace && segment.may_have(bucket.id))
+                    .filter(|bucket| {
+                        bucket.keyspace() == index.keyspace && (segment.is_delta() || segment.may_have(bucket.id))
+                    })
                     .map(|bucket| bucket.name.clone())
                     .collect(),
                 bytes: segment.bytes,

@@ -19,6 +19,8 @@ pub struct Compaction {
     pub erases_before: Option<WallTime>,
     /// The time of the last erasure that has ended.
     pub erased_before: Option<WallTime>,
+    /// The epoch of the layout in which the erasure in progress has begun.
+    pub epoch: u64,
 }
 
 /// The phases in their order. A number is that of the next partition.
@@ -40,18 +42,18 @@ impl Compaction {
     /// The state of a store that has not run the job yet.
     pub fn at_activation(has_records: bool) -> Self {
         let phase = if has_records { CompactionPhase::Sweeping(0) } else { CompactionPhase::Done };
-        Self { phase, erases_before: None, erased_before: None }
+        Self { phase, erases_before: None, erased_before: None, epoch: 0 }
     }
 
     /// Begins the erasure that the cluster metadata asks for, if it is new. An erasure in progress ends first, or
-    /// frequent requests would let none end.
+    /// frequent requests would let none end. It begins again in a new `epoch`, since a transfer may bring old values.
     #[must_use]
-    pub fn following(self, requested: Option<WallTime>) -> Self {
+    pub fn following(self, requested: Option<WallTime>, epoch: u64) -> Self {
         let is_erasing = self.erases_before.is_some() && self.phase != CompactionPhase::Done;
-        if is_erasing || requested <= self.erased_before {
+        if is_erasing && epoch == self.epoch || requested <= self.erased_before {
             return self;
         }
-        Self { phase: CompactionPhase::AwaitingDeletes, erases_before: requested, ..self }
+        Self { phase: CompactionPhase::AwaitingDeletes, erases_before: requested, epoch, ..self }
     }
 
     /// The partitions of the next step, in a store of `bytes` on a ring of `partitions`.
@@ -99,8 +101,8 @@ mod tests {
     /// The phases of a store of 1 GiB with four partitions, and its last state.
     fn run(mut state: Compaction, requested: Option<WallTime>) -> (Vec<CompactionPhase>, Compaction) {
         let mut phases = Vec::new();
-        while state.following(requested).phase != Done {
-            state = state.following(requested);
+        while state.following(requested, 1).phase != Done {
+            state = state.following(requested, 1);
             phases.push(state.phase);
             let first = if let Sweeping(first) | Compacting(first) = state.phase { first } else { 0 };
             state = state.advanced(*Compaction::step_from(first, 4, 1 << 30).end(), 4);
@@ -128,9 +130,16 @@ mod tests {
         ];
         let (phases, state) = run(Compaction::at_activation(true), Some(WallTime(5)));
         assert_eq!((&phases[..], state.erased_before), (&all[..], Some(WallTime(5))));
-        let erasing = Compaction::at_activation(true).following(Some(WallTime(5))).advanced(0, 4);
+        let erasing = Compaction::at_activation(true).following(Some(WallTime(5)), 1).advanced(0, 4);
         let (phases, state) = run(erasing, Some(WallTime(9)));
         assert_eq!((phases, state.erased_before), ([&all[1..], &all].concat(), Some(WallTime(9))));
+    }
+
+    #[test]
+    fn a_layout_change_begins_an_erasure_again_unless_it_has_ended() {
+        let erasing = Compaction::at_activation(true).following(Some(WallTime(5)), 1).advanced(0, 4);
+        assert_eq!(erasing.following(Some(WallTime(5)), 2).phase, AwaitingDeletes);
+        assert_eq!(run(erasing, Some(WallTime(5))).1.following(Some(WallTime(5)), 2).phase, Done);
     }
 
     #[test]

@@ -54,18 +54,14 @@ pub struct TombstonePage {
 }
 
 impl TombstonePage {
-    /// Sorts out the entries of a range read. `watermark` is `None` if this node does not own the slice: hinted handoff
-    /// or cleanup removes its records.
+    /// Sorts out the entries of a range read. `watermark` is `None` if the slice has no GC rounds on this node: hinted
+    /// handoff or cleanup removes its records, or all its buckets are deleted.
     pub fn of(read: &RangeRead, ring: &Ring, watermark: Option<&SliceClock>, now: WallTime) -> Self {
         let mut page = Self::default();
         for (position, tombstone) in &read.entries {
-            if let (Some(entry), Ok(record), Some(watermark)) =
-                (TombstoneEntry::parse(position), Record::decode(tombstone), watermark)
-            {
-                let covers = |dot| watermark.covers(dot);
-                if ring.is_deleted(entry.key.bucket()) {
-                    page.discardable.push(entry.key);
-                } else if tombstone_wait(ring, &entry.key, tombstone, now).is_some() {
+            match (TombstoneEntry::parse(position), Record::decode(tombstone), watermark) {
+                (Some(entry), _, _) if ring.is_deleted(entry.key.bucket()) => page.discardable.push(entry.key),
+                (Some(entry), _, Some(_)) if tombstone_wait(ring, &entry.key, tombstone, now).is_some() => {
                     page.kept += 1;
                     if entry.time == TombstoneEntry::SWEPT {
                         continue;
@@ -73,13 +69,18 @@ impl TombstonePage {
                     // The bucket's later entries are younger, so its change feed needs them too.
                     page.next = Some(entry.end_of_bucket());
                     return page;
-                } else if record.is_purgeable(covers) {
-                    page.purgeable.push(entry.key);
-                } else {
-                    page.awaited.extend(record.history().beyond(covers).map(|dot| (entry.key.slice(), dot.origin)));
-                    page.kept += 1;
-                    continue;
                 }
+                (Some(entry), Ok(record), Some(watermark)) => {
+                    let covers = |dot| watermark.covers(dot);
+                    if !record.is_purgeable(covers) {
+                        page.awaited.extend(record.history().beyond(covers).map(|dot| (entry.key.slice(), dot.origin)));
+                        page.kept += 1;
+                        continue;
+                    }
+                    page.purgeable.push(entry.key);
+                }
+                // The scrub finds the tombstone of a corrupt entry.
+                _ => {}
             }
             page.removals.delete(Family::Index, position.clone());
         }

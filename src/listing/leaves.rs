@@ -2,19 +2,18 @@
 
 use bytes::Bytes;
 
-use crate::key::BucketId;
 use crate::merkle::TreeNode;
 use crate::store::SliceId;
 
-/// The key ranges of consecutive leaves with the bucket's bit, each with its number of leaves. `buckets` has the bits of
-/// each leaf.
+/// The key ranges of consecutive leaves with one of the `wanted` bucket bits, each with its number of leaves. `buckets`
+/// has the bits of each leaf.
 pub fn runs_of(
-    bucket: BucketId,
+    wanted: u32,
     slice: SliceId,
     buckets: &[u32],
     partition_bits: u8,
 ) -> impl Iterator<Item = (Bytes, Bytes, u16)> {
-    let (has, mut next) = (move |bits: &u32| bits & bucket.bit() != 0, 0);
+    let (has, mut next) = (move |bits: &u32| bits & wanted != 0, 0);
     buckets.chunk_by(move |one, other| has(one) == has(other)).filter_map(move |run| {
         let (first, leaves) = (next, run.len() as u16);
         next += leaves;

@@ -35,7 +35,7 @@ impl OwnerScan {
             after if failpoints::is_planted(PlantedBug::RepeatLastKeyOfPage) => after.clone(),
             after => successor(after),
         });
-        let runs = runs_of(self.list.bucket, slice, buckets, partition_bits);
+        let runs = runs_of(self.list.bucket.bit(), slice, buckets, partition_bits);
         let parts: Vec<_> = runs.map(|(from, until, _)| (from, until)).filter(|(_, until)| *until > from).collect();
         let from = parts.first().map_or(&until, |(first, _)| first.max(&from)).clone();
         let selects = !failpoints::is_planted(PlantedBug::ListOtherBuckets);

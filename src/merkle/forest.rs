@@ -128,11 +128,10 @@ impl Forest {
     /// Begins a page of a slice's key log.
     pub fn read_key_log(&self, slice: SliceId, mut read: KeyLogRead) -> PageRead {
         read.leaves.truncate(LEAVES.into());
-        let sum = |leaf: &u16| Some(self.leaf(LeafKey { slice, leaf: *leaf })?.0.of_short_fingerprints());
-        let sums = if read.before.is_none() { read.leaves.iter().map(sum).collect() } else { Vec::new() };
+        let sums = Vec::from_iter(read.leaves.iter().map(|leaf| Some(self.leaf(LeafKey { slice, leaf: *leaf })?.0)));
         match self.trees.get(&slice) {
-            Some(tree) => tree.log.begin_page(slice, read, sums),
-            None => KeyLog::default().begin_page(slice, read, sums),
+            Some(tree) => tree.log.begin_page(slice, read, &sums),
+            None => KeyLog::default().begin_page(slice, read, &sums),
         }
     }
 

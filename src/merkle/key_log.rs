@@ -14,6 +14,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes};
 
+use super::Sum;
 use crate::key::{BucketId, KeyHash, PartitionId};
 use crate::keyspace::Keyspace;
 use crate::message::client::{KeyLogPage, KeyLogRead};
@@ -23,8 +24,11 @@ use crate::store::{Batch, Family, Range, RangeRead, SliceId, StoredKey};
 const TAG: u8 = 3;
 
 /// A block ends with this many changes, or bytes.
-const BLOCK_CHANGES: u8 = 64;
+pub(super) const BLOCK_CHANGES: u8 = 64;
 const BLOCK_BYTES: usize = 4096;
+
+/// About the bytes of a full block with short keys, for the throttle.
+pub const KEY_LOG_BLOCK_LEN: u64 = 2048;
 
 /// A log keeps one change for this many records of its slice, which adds about five bytes to a record. After more
 /// changes, reading whole leaves costs no more than reading the changed records one by one.
@@ -178,12 +182,18 @@ impl KeyLog {
         self.next + u64::from(!self.open.is_empty())
     }
 
-    /// Begins a page with the blocks that are in memory. `sums` are those of the requested leaves at this instant.
-    pub(super) fn begin_page(&self, slice: SliceId, read: KeyLogRead, sums: Vec<Option<u64>>) -> PageRead {
+    /// Begins a page with the blocks that are in memory. `leaves` has the sums of the requested leaves at this instant.
+    pub(super) fn begin_page(&self, slice: SliceId, read: KeyLogRead, leaves: &[Option<Sum>]) -> PageRead {
+        let records = leaves.iter().flatten().map(|sum| u64::from(sum.records)).sum();
+        let mut sums = Vec::new();
+        if read.before.is_none() {
+            sums.extend(leaves.iter().map(|sum| sum.map(Sum::of_short_fingerprints)));
+        }
         let before = read.before.unwrap_or(u64::MAX).min(self.end());
         let from = before.saturating_sub(read.blocks.min(PAGE_BLOCKS_MAX).into()).max(self.first).min(before);
         let older = (from > self.first).then_some(from);
-        let mut page = PageRead { slice, leaves: read.leaves, sums, changes: Vec::new(), unread: from..before, older };
+        let mut page =
+            PageRead { slice, leaves: read.leaves, sums, records, changes: Vec::new(), unread: from..before, older };
         if page.unread.contains(&self.next) {
             page.add_block(Bytes::copy_from_slice(&self.open));
             page.unread.end = self.next;
@@ -204,6 +214,7 @@ pub struct PageRead {
     slice: SliceId,
     leaves: Vec<u16>,
     sums: Vec<Option<u64>>,
+    records: u64,
     changes: Vec<u8>,
     /// The numbers of the stored blocks.
     unread: std::ops::Range<u64>,
@@ -220,7 +231,13 @@ impl PageRead {
 
     pub fn finish(mut self, stored: RangeRead, origins_digest: u64) -> KeyLogPage {
         stored.entries.into_iter().for_each(|(_, block)| self.add_block(block));
-        KeyLogPage { sums: self.sums, changes: self.changes.into(), older: self.older, origins_digest }
+        KeyLogPage {
+            sums: self.sums,
+            records: self.records,
+            changes: self.changes.into(),
+            older: self.older,
+            origins_digest,
+        }
     }
 
     fn add_block(&mut self, block: Bytes) {

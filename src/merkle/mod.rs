@@ -21,7 +21,7 @@ mod recount;
 mod sum;
 
 pub use forest::{Forest, Replaced};
-pub use key_log::{KeyLog, PageRead};
+pub use key_log::{KEY_LOG_BLOCK_LEN, KeyLog, PageRead};
 pub use leaf_key::LeafKey;
 pub use leaf_key::LeafLoad;
 pub use node::{LEAVES, TreeNode, leaf_of};

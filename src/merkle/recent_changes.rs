@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::key_log::{KeyChange, PAGE_BLOCKS_MAX};
+use super::key_log::{BLOCK_CHANGES, KeyChange, PAGE_BLOCKS_MAX};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{KeyLogPage, KeyLogRead};
 use crate::store::{SliceId, StoredKey};
@@ -14,13 +14,19 @@ use crate::store::{SliceId, StoredKey};
 /// difference.
 const FIRST_PAGE_BLOCKS: u16 = 4;
 
+/// A change takes about a quarter of the bytes of a small record. Once so many changes were examined for each record of
+/// the unexplained leaves, it costs less to read these records.
+const CHANGES_PER_RECORD_MAX: u64 = 4;
+
 /// Reads one owner's key log backwards, for the leaves that are still unexplained.
 #[derive(Debug)]
 pub struct RecentChanges {
     slice: SliceId,
     leaves: BTreeMap<u16, LeafChanges>,
     next: NextPage,
+    /// The blocks of the next page, and of all pages so far.
     blocks: u16,
+    examined_blocks: u64,
     /// The memory that the changes may take, in bytes.
     bytes_max: usize,
 }
@@ -44,7 +50,7 @@ impl RecentChanges {
     /// Reading stops once the changes of the unexplained leaves take `bytes_max` of memory.
     pub fn new(slice: SliceId, leaves: impl IntoIterator<Item = u16>, bytes_max: usize) -> Self {
         let leaves = leaves.into_iter().map(|leaf| (leaf, LeafChanges::default())).collect();
-        Self { slice, leaves, next: NextPage::First, blocks: FIRST_PAGE_BLOCKS, bytes_max }
+        Self { slice, leaves, next: NextPage::First, blocks: FIRST_PAGE_BLOCKS, examined_blocks: 0, bytes_max }
     }
 
     /// The leaves that have not been removed, in order.
@@ -57,7 +63,8 @@ impl RecentChanges {
         self.leaves.remove(&leaf);
     }
 
-    /// The request for the next page; `None` if no leaf is left, the log has no older change, or the memory is spent.
+    /// The request for the next page; `None` if no leaf is left, the log has no older change, the memory is spent, or
+    /// the leaves are smaller than the part of the log that was examined.
     pub fn request(&self) -> Option<KeyLogRead> {
         let before = match self.next {
             NextPage::First => None,
@@ -85,12 +92,15 @@ impl RecentChanges {
                 leaf.changes.push(change);
             }
         }
+        self.examined_blocks += u64::from(self.blocks);
+        let is_worth_more =
+            self.examined_blocks * u64::from(BLOCK_CHANGES) < page.records.saturating_mul(CHANGES_PER_RECORD_MAX);
         self.blocks = PAGE_BLOCKS_MAX.min(self.blocks * 4);
         self.next = match (self.next, page.older) {
             // A cursor that does not advance would never end.
             (NextPage::Before(last), Some(older)) if older >= last => NextPage::None,
-            (_, Some(older)) => NextPage::Before(older),
-            (_, None) => NextPage::None,
+            (_, Some(older)) if is_worth_more => NextPage::Before(older),
+            _ => NextPage::None,
         };
     }
 

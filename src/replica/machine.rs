@@ -48,6 +48,8 @@ pub struct Replica<A> {
     pub(super) dedup_histories: DedupHistories,
     /// The verified time for the replies to pulls, or [`WallTime::UNKNOWN`].
     pub(super) verified_time: WallTime,
+    /// The time of the last requested erasure.
+    erase_before: Option<WallTime>,
     failed: Option<StoreError>,
 }
 
@@ -64,6 +66,7 @@ impl<A: Clone> Replica<A> {
             holds: Holds::default(),
             dedup_histories: DedupHistories::beside_record_cache(cache_bytes),
             verified_time: WallTime::UNKNOWN,
+            erase_before: None,
             failed: None,
         }
     }
@@ -125,6 +128,11 @@ impl<A: Clone> Replica<A> {
     pub fn enable_version_3(&mut self, key_log_records_min: u32) {
         self.pipeline.trees.log_keys_from(Some(key_log_records_min));
         self.pipeline.indexes_tombstones = true;
+    }
+
+    /// Sets the time of the last requested erasure: a merged record is stored without the replies from before it.
+    pub fn update_erasure(&mut self, before: Option<WallTime>) {
+        self.erase_before = before;
     }
 
     /// Begins a page of a slice's key log, with the sums of its leaves at this instant.
@@ -474,7 +482,7 @@ impl<A: Clone> Replica<A> {
             (Decision::Store(mut record), Some(before)) => {
                 if is_register {
                     self.pipeline.promises.cover(&command.key, &record);
-                    record = before.keeping_vote(record);
+                    record = before.keeping_vote(Record::without_replies_before(record, self.erase_before));
                 }
                 Decision::Store(self.pipeline.log(command, before.record(), record, effects))
             }

@@ -65,6 +65,15 @@ pub fn key_entry(bucket: BucketId, key: &[u8]) -> Bytes {
     entry.into()
 }
 
+/// The range of the entries of an ordered bucket.
+pub fn key_entries(bucket: BucketId) -> (Bytes, Bytes) {
+    let end = match bucket.0.checked_add(1) {
+        Some(next) => key_entry(BucketId(next), &[]),
+        None => Bytes::from_static(&[KEYS + 1]),
+    };
+    (key_entry(bucket, &[]), end)
+}
+
 /// The key, its partition, and the time from which it has no visible value.
 pub fn parse_key_entry((entry, value): &(Bytes, Bytes)) -> Option<(Bytes, PartitionId, WallTime)> {
     let (mut value, key) = (&value[..], entry.get(5..)?);

@@ -38,6 +38,16 @@ impl Record {
         states.any(|state| crate::register::has_replies_before(state, time))
     }
 
+    /// A verified record from a peer, without the replies that an erasure at this time has yet to drop on that peer.
+    pub fn without_replies_before(bytes: Bytes, erasure: Option<WallTime>) -> Bytes {
+        if erasure.is_some_and(|time| Self::has_replies_before(&bytes, time))
+            && let Ok(shorter) = Self::without_replies(bytes.clone())
+        {
+            return Self::with_feed_dot(shorter, Self::feed_dot(&bytes));
+        }
+        bytes
+    }
+
     /// Splits the record into one record for each live value or intent; merging the parts restores all values. The
     /// history of replaced values is dropped, which is safe only in a cluster that has never had the replaced values.
     pub fn split(&self) -> impl Iterator<Item = Self> {

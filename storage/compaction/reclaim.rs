@@ -14,9 +14,10 @@ use std::{io, thread};
 use bytes::Bytes;
 use cartwheel::key::PartitionId;
 use cartwheel::keyspace::Keyspace;
-use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
+use cartwheel::store::{DiskPressure, DiskUsage, Family, SliceId, StoredKey};
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
 
+use super::level_0::LevelSize;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::ingestion::named;
@@ -31,6 +32,9 @@ const GARBAGE_PART_ON_A_LOW_DISK: u64 = 64;
 /// Compact after this many samples, even if deletes continue: an hour, or a minute on a low disk.
 const COUNTS_MAX: u32 = 360;
 const COUNTS_MAX_ON_A_LOW_DISK: u32 = 6;
+
+/// A smaller level 0 is not worth the compaction of an idle store.
+const IDLE_LEVEL_0_BYTES_MIN: u64 = 32 << 20;
 
 /// A marker file that exists from the start of a compaction until the compaction has succeeded. It is empty unless the
 /// compaction has failed, or follows an unfinished one: a single crash may have had another cause.
@@ -63,9 +67,21 @@ fn reclaim(engine: &Engine, disk: DiskUsage, waves: &mut Waves, mark: &Path) -> 
         engine.freed_bytes.fetch_sub(freed_bytes, Relaxed);
         engine.throttle.set_reclaiming(true);
         attempt(mark, BACKOFF, || flushing(engine, || engine.compact()))
+    } else if waves.is_idle(entries)
+        && disk.pressure() < DiskPressure::Low
+        && fills_much(LevelSize::of(engine, Family::Objects, 0), engine.table_bytes())
+    {
+        engine.throttle.set_reclaiming(true);
+        attempt(mark, BACKOFF, || flushing(engine, || engine.compact_family(Family::Objects, None)))
     } else {
         Ok(())
     }
+}
+
+/// Whether level 0 has a quarter of the tables' bytes. Without further writes it would keep its overwritten records, and
+/// its weaker compression, for ever. Level 0 is bounded, so only a store below a few gigabytes is compacted for this.
+fn fills_much(level_0: LevelSize, table_bytes: u64) -> bool {
+    level_0.bytes >= IDLE_LEVEL_0_BYTES_MIN && 4 * level_0.bytes >= table_bytes
 }
 
 /// Compacts the ranges of dropped slices and removes their marker files, once their count is still `seen`.
@@ -180,9 +196,16 @@ struct Waves {
     counts: u32,
     /// Until the first compaction, the bytes that were freed before the opening are unknown.
     has_compacted: bool,
+    /// The entries at the last sample.
+    entries: u64,
 }
 
 impl Waves {
+    /// Takes a sample. Returns whether no record was written since the last one.
+    fn is_idle(&mut self, entries: Entries) -> bool {
+        std::mem::replace(&mut self.entries, entries.all) == entries.all
+    }
+
     /// Takes a sample. Returns whether to compact now: there is much garbage, and the wave has ended or lasts too long.
     fn has_ended(&mut self, garbage: Garbage) -> bool {
         let removals_have_fallen = self.removals.has_fallen(garbage.entries.removals);
@@ -264,6 +287,14 @@ mod tests {
     #[test]
     fn a_compaction_waits_until_removals_slow_down() {
         assert_eq!(first_end(1000, &[0, 200, 400, 500, 503]), Some(4));
+    }
+
+    #[test]
+    fn level_0_of_an_idle_store_is_compacted_only_if_it_is_a_large_part() {
+        let fills = |level_0: u64, all: u64| fills_much(LevelSize { tables: 5, bytes: level_0 << 20 }, all << 20);
+        assert!(fills(100, 400) && !fills(100, 401) && !fills(31, 31));
+        let mut waves = Waves::default();
+        assert_eq!([5, 6, 6].map(|all| waves.is_idle(Entries { all, removals: 0 })), [false, false, true]);
     }
 
     #[test]

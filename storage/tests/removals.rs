@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cartwheel::store::{Batch, Durability, Family};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use crate::contract::{Shard, is_failed, key};
@@ -29,15 +31,17 @@ fn commit(path: &Path, batch: Batch) {
     Shard::attach(&Rocks::at(path), 0, 1).commit(batch, Durability::Synced);
 }
 
-fn value() -> Bytes {
-    Bytes::from(vec![7; 1000])
+/// Random bytes, which no table compresses.
+fn value(number: u64) -> Bytes {
+    let mut random = StdRng::seed_from_u64(number);
+    (0..1000).map(|_| random.random::<u8>()).collect()
 }
 
 /// A closed store with a table of records, all of which but the first are removed.
 fn emptied() -> TempDir {
     let directory = TempDir::new().unwrap();
     let (mut puts, mut removals) = (Batch::new(), Batch::new());
-    (0..RECORDS).for_each(|number| puts.put(Family::Objects, key(number), value()));
+    (0..RECORDS).for_each(|number| puts.put(Family::Objects, key(number), value(number)));
     (1..RECORDS).for_each(|number| removals.delete(Family::Objects, key(number)));
     commit(directory.path(), puts);
     commit(directory.path(), removals);
@@ -75,6 +79,6 @@ fn removed_records_leave_the_disk_without_another_write_also_after_a_restart() {
         park_timeout(Duration::from_millis(200));
     }
     let shard = Shard::attach(&store, 0, 1);
-    assert_eq!(shard.read(Family::Objects, &key(0)), Some(value()));
+    assert_eq!(shard.read(Family::Objects, &key(0)), Some(value(0)));
     assert_eq!(shard.read(Family::Objects, &key(1)), None);
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use cartwheel::bucket::Bucket;
-use cartwheel_client::Client;
+use cartwheel_client::{Client, PutItem};
 use futures::TryStreamExt;
 
 use crate::backup::{delete_all, files, keys, on, put_all, start};
@@ -26,7 +26,7 @@ async fn an_incremental_backup_has_only_the_changed_keys_and_every_restore_appli
     let (bucket, all) = (client.bucket("default"), keys("key", 9000));
     put_all(&client.bucket("small"), &keys("only", 1)).await;
     for chunk in all.chunks(500) {
-        let written = bucket.put_batch(chunk.iter().map(|key| (key, value_of(key)))).await;
+        let written = bucket.put_batch(chunk.iter().map(|key| PutItem::new(key, value_of(key)))).await;
         assert!(written.iter().all(Result::is_ok));
     }
     assert_eq!(back_up().await, 9001);

@@ -66,7 +66,7 @@ async fn no_file_has_a_deleted_or_replaced_value_after_an_erasure_which_waits_fo
 
     let requested = on(&cluster, &["erase"]).await.json();
     assert_eq!(requested["is_complete"], false);
-    assert!(requested["nodes"][2]["waits_for"].as_str().unwrap().contains("its own return"), "{requested}");
+    assert!(requested["nodes"][2]["waits_for"].as_str().unwrap().contains("seems to be down"), "{requested}");
     cluster.start_node_with(3, &FAST_GC);
     let ended = on(&cluster, &["erase", "--status", "--wait"]).await.json();
     assert_eq!((&ended["is_complete"], &ended["before_ms"]), (&true.into(), &requested["before_ms"]));

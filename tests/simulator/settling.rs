@@ -72,7 +72,7 @@ fn compacting(fault_injector: &FaultInjector) -> Option<String> {
     (1..).zip(&fault_injector.disks).find_map(|(node, disk)| {
         let layout = LayoutState::parse(&disk.layout()?).ok()?;
         let (state, requested) = (disk.mark().compaction?, layout.epoch.metadata.erase_before_ms.map(WallTime));
-        let has_work = state.following(requested).phase != CompactionPhase::Done;
+        let has_work = state.following(requested, layout.epoch.number).phase != CompactionPhase::Done;
         (has_work && !placement.is_settled_without(node))
             .then(|| format!("the job compaction of node {node} is at {state:?}"))
     })

@@ -11,12 +11,13 @@ const NAMES = {
   Gc: "Tombstone GC",
   Scrub: "Scrub",
   Index: "DynamoDB indexer",
+  Compaction: "Compaction",
 };
 const TONES = { Idle: "quiet", Running: "busy", Throttled: "busy", Waiting: "quiet", Paused: "warn" };
 // These jobs never end. On the first page they would only make the table flicker.
 const ROUTINE = ["Repair", "Gc", "Scrub", "Index"];
 
-const jobsOf = (reply) => reply.jobs.concat(reply.index ?? []);
+const jobsOf = (reply) => reply.jobs.concat(reply.index ?? [], reply.compaction ?? []);
 
 /** The rows that `rowsOf` finds in each member's reply, each with the member's id. */
 function gather(entries, rowsOf) {

@@ -39,6 +39,11 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     let erased_ms = jobs.as_ref().ok().and_then(|jobs| jobs.erased_before_ms).unwrap_or(0);
     let help = "The time of the last erasure that the node has ended; 0 before the first.";
     own.gauge("erased_before_timestamp_seconds", help, erased_ms as f64 / 1e3);
+    own.flag(
+        "erasing",
+        "1 while the node has not ended the last erasure.",
+        jobs.as_ref().is_ok_and(|jobs| jobs.is_erasing),
+    );
     own.jobs(&jobs.map(|own| Vec::from_iter(own.all().cloned())).unwrap_or_default());
     own.node_stats(&call.gateway.node_stats());
     Ok(page.into_text())

@@ -188,3 +188,9 @@ fn reading_stops_at_the_limit_of_memory() {
     let (mut owner, mut changes) = (Owner::loaded(), RecentChanges::new(SLICE, [leaf()], 1000));
     assert!(owner.read_page(&mut changes) && !owner.read_page(&mut changes));
 }
+
+#[test]
+fn a_small_leaf_that_the_log_does_not_explain_costs_one_page() {
+    let (mut owner, mut changes) = (Owner::loaded(), RecentChanges::new(SLICE, [leaf() ^ 1], usize::MAX));
+    assert!(owner.read_page(&mut changes) && !owner.read_page(&mut changes));
+}

@@ -34,5 +34,12 @@ fn jobs() -> JobsDescription {
         eta_ms: Some(10_000),
         waits_for: Some("its rate limit".to_owned()),
     };
-    JobsDescription { node: NodeId(4), jobs: vec![job], index: None, compaction: None, erased_before_ms: None }
+    JobsDescription {
+        node: NodeId(4),
+        jobs: vec![job],
+        index: None,
+        compaction: None,
+        erased_before_ms: None,
+        is_erasing: false,
+    }
 }

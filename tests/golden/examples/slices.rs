@@ -48,6 +48,7 @@ pub fn examples() -> Vec<Example> {
             "with older changes behind",
             KeyLogPage {
                 sums: vec![Some(7), None],
+                records: 900,
                 changes: "packed changes".into(),
                 older: Some(96),
                 origins_digest: 11,

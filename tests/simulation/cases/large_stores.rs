@@ -66,8 +66,8 @@ pub fn deletes_without_the_scrub(seed: u64) -> Simulation {
         .configure(logged)
         .settles_within(secs(30))
         .client("alice", |cluster| async move {
-            cluster.change_jobs(JobKind::Scrub, JobChange::Pause).await?;
             let carts = cluster.client().await.bucket();
+            cluster.change_jobs(JobKind::Scrub, JobChange::Pause).await?;
             cluster.until(secs(4)).await;
             for key in (0..10).map(|number| format!("cart-{number}")) {
                 let put = carts.put(key.clone(), "milk").await?;

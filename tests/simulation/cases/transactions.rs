@@ -263,11 +263,15 @@ impl Stage {
             return Err("the key was not prepared".into());
         };
         self.cluster.sleep(secs(60)).await;
-        let stuck = self.client.status().await?.transactions.stuck;
+        // The key's proposer reports it, which may be any node.
+        let mut stuck = 0;
+        for node in 1..=3 {
+            stuck += self.cluster.client_of([node], 0).await.unrecorded().status().await?.transactions.stuck;
+        }
         self.send(&[(key, Step::Resolve { attempt: own.attempt(), committed: Some(intent) })]).await?;
         self.expect("an intent that has lasted", &[("stuck", 1)]).await?;
         if stuck != 1 {
-            self.cluster.fail(format!("an owner reports {stuck} stuck transactions"));
+            self.cluster.fail(format!("the owners report {stuck} stuck transactions"));
         }
         Ok(())
     }

@@ -112,6 +112,8 @@ pub struct KeyLogRead {
 pub struct KeyLogPage {
     /// In the first page, the sum modulo 2^64 of the fingerprints in each requested leaf; `None` if it is unknown.
     pub sums: Vec<Option<u64>>,
+    /// The number of records in the requested leaves.
+    pub records: u64,
     /// The changes in the requested leaves, newest first, packed as in a block of the key log.
     pub changes: Bytes,
     /// The cursor of the next page; `None` if the log has no older change.

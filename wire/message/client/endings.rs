@@ -2,9 +2,10 @@
 
 use super::watch::Watch;
 use super::{
-    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Get, GetBatch, GetSnapshot, JobsChange,
-    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, Query, RecordMerge,
-    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
+    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase, Get, GetBatch, GetSnapshot,
+    JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put,
+    PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite,
+    Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -16,7 +17,8 @@ impl RequestError {
         // `RestoreBegin` creates buckets and users. The kinds in the second arm change a setting, like `JobsChange`.
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
-            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
+            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND => self.ends(JobsChange::KIND),
+            KeyLogRead::KIND => self.ends(SliceRead::KIND),
             BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.ends(kind),
             Watch::KIND => is_of_watches(self) || self.ends(kind),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),

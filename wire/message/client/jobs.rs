@@ -106,12 +106,15 @@ pub struct JobsDescription {
     /// The job `Index`, from cluster version 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub index: Option<JobDescription>,
-    /// The job `Compaction`, from cluster version 3 on.
+    /// The job `Compaction`; `None` from a node of 1.1.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub compaction: Option<JobDescription>,
     /// The time of the last [`Erase`] that this node has completed, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub erased_before_ms: Option<u64>,
+    /// Whether the cluster has requested a later erasure than that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub is_erasing: bool,
 }
 
 impl JobsDescription {
