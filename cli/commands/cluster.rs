@@ -13,6 +13,7 @@ use std::num::ParseIntError;
 use cartwheel::keyspace::Replication;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, ClusterMember, KeyspaceDescription, MemberChange, StagedChange};
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
@@ -237,6 +238,12 @@ impl Cluster {
                     let cluster = client.upgrade_cluster().await?;
                     if format != Some(Format::Json) {
                         output::line(&format!("Version {} is active.", cluster.version))?;
+                    }
+                    if cluster.version < CLUSTER_VERSIONS.max {
+                        let newest = CLUSTER_VERSIONS.max;
+                        output::note(&format!(
+                            "version {newest} is not active: run this again once all nodes have this release"
+                        ));
                     }
                     show(cluster).await
                 }

@@ -176,22 +176,21 @@ impl Repository {
         })
     }
 
-    /// Reads the packed records of a segment, and verifies their checksum.
+    /// Verifies the checksum of a segment, and returns its packed records.
     pub(crate) async fn read_segment(&self, segment: &Segment) -> Result<Bytes, BackupError> {
-        let mut bytes = self.read(&segment.file).await?;
-        if let Some(contents) = &segment.contents {
-            // The buffer grows with the output, so a wrong length in a manifest allocates nothing.
-            let mut packed = Vec::with_capacity(contents.len.min(SEGMENT_LEN) as usize);
-            let read = zstd::Decoder::with_buffer(&bytes[..])
-                .and_then(|frame| frame.take(contents.len + 1).read_to_end(&mut packed));
-            read.map_err(|cause| self.damaged(&segment.file, cause))?;
-            bytes = packed.into();
+        let bytes = self.read(&segment.file).await?;
+        if checksum(&bytes) != segment.checksum {
+            return Err(self.damaged(&segment.file, "wrong checksum"));
         }
-        if checksum(&bytes) == segment.checksum {
-            Ok(bytes)
-        } else {
-            Err(self.damaged(&segment.file, "wrong checksum"))
-        }
+        let Some(contents) = &segment.contents else {
+            return Ok(bytes);
+        };
+        // The buffer grows with the output, so a wrong length in a manifest allocates nothing.
+        let mut packed = Vec::with_capacity(contents.len.min(SEGMENT_LEN) as usize);
+        let read =
+            zstd::Decoder::with_buffer(&bytes[..]).and_then(|frame| frame.take(contents.len).read_to_end(&mut packed));
+        read.map_err(|cause| self.damaged(&segment.file, cause))?;
+        Ok(packed.into())
     }
 
     /// Writes the packed records of these leaves as a segment of the backup `id`; compressed if it has `contents`.
@@ -200,17 +199,17 @@ impl Repository {
         id: &str,
         SliceId { partition, keyspace }: SliceId,
         current: Leaves,
-        (records, contents): (Bytes, Option<Contents>),
+        (mut records, contents): (Bytes, Option<Contents>),
     ) -> Result<Segment, BackupError> {
+        if contents.is_some() {
+            let frame = zstd::bulk::compress(&records, ZSTD_LEVEL);
+            records = frame.map_err(|cause| self.failed("compress", "segments", cause))?.into();
+        }
         let checksum = checksum(&records);
         let file = format!("segments/{id}/{}-{keyspace}-{checksum}.segment", partition.0);
         let written = self.written.borrow().get(&file).copied();
         let bytes = match written {
             Some(bytes) => bytes,
-            None if contents.is_some() => {
-                let frame = zstd::bulk::compress(&records, ZSTD_LEVEL);
-                self.write(&file, frame.map_err(|cause| self.failed("compress", &file, cause))?.into()).await?
-            }
             None => self.write(&file, records).await?,
         };
         self.written.borrow_mut().insert(file.clone(), bytes);

@@ -48,7 +48,7 @@ pub struct Segment {
     pub file: String,
     /// The size of the file as it is stored.
     pub bytes: u64,
-    /// xxh3 (128 bits) of the records, in hex.
+    /// xxh3 (128 bits) of the file before its encryption, in hex.
     pub checksum: String,
     /// The number of leaves with records in the file.
     pub leaves: u32,

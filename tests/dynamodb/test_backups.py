@@ -6,6 +6,7 @@ import subprocess
 import time
 
 import pytest
+import zstandard
 from cartwheel_client.testing import LocalCluster
 
 from sdk import SMALL_CLUSTER, connect, create_plain_table, create_table, item, put, query_index, scan, url_of
@@ -108,6 +109,7 @@ def test_no_backup_has_a_removed_value_that_a_write_has_returned(tmp_path):
         assert scan(connect(url_of(node)), table) == [item(key, name=f"name of {key}") for key in keys]
 
     text = b"".join(file.read_bytes() for file in backup.rglob("*") if file.is_file())
+    text += b"".join(zstandard.decompress(file.read_bytes()) for file in backup.rglob("*.segment"))
     # The names show that no compression hides the cards.
     assert [key for key in keys if f"name of {key}".encode() in text] == keys
     assert [key for key in keys if f"card of {key}".encode() in text] == []

@@ -54,8 +54,16 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
 }
 
 /// The role backup is beside the others: it has the rights of the reader, and these.
-const OF_BACKUPS: [&str; 7] =
-    ["HotKeys", "SliceRead", "SliceLeaves", "MetadataExport", "RepairNow", "BackupEnd", "post /api/v1/repair"];
+const OF_BACKUPS: [&str; 8] = [
+    "HotKeys",
+    "KeyLogRead",
+    "SliceRead",
+    "SliceLeaves",
+    "MetadataExport",
+    "RepairNow",
+    "BackupEnd",
+    "post /api/v1/repair",
+];
 
 fn users() -> impl Iterator<Item = (&'static str, Option<(Role, &'static str)>)> {
     USERS.into_iter().chain([("nightly", Some((Role::Backup, "*")))])

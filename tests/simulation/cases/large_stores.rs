@@ -1,6 +1,9 @@
 //! The mechanisms whose cost follows what has changed: key logs, the index of tombstones, and erasure.
 
+use cartwheel::bucket::Bucket;
 use cartwheel::config::Config;
+use cartwheel::key::KeyHash;
+use cartwheel::merkle::leaf_of;
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_simulation::{Alone, Fault, Simulation, links, millis, secs};
 
@@ -38,6 +41,13 @@ pub fn difference_beyond_the_key_logs(seed: u64) -> Simulation {
         .at(secs(7), Fault::Mend(away))
 }
 
+/// Another key of the default bucket in the same Merkle leaf, on a ring of one partition.
+fn key_in_the_leaf_of(key: &str) -> String {
+    let leaf = |key: &str| leaf_of(KeyHash::of(Bucket::default_bucket(3).id, key.as_bytes()), 0);
+    let mut others = (0..100_000).map(|number| format!("other-{number}"));
+    others.find(|other| leaf(other) == leaf(key)).expect("a slice has only 1024 leaves")
+}
+
 /// Node 3 returns with a copy of its store that has a value whose tombstone the other owners have purged since.
 pub fn old_copy_after_a_purge(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
@@ -47,6 +57,8 @@ pub fn old_copy_after_a_purge(seed: u64) -> Simulation {
         .settles_within(secs(30))
         .client("alice", |cluster| async move {
             let carts = cluster.client().await.bucket();
+            // A leaf that is empty on one side is pulled whole.
+            carts.put(key_in_the_leaf_of("cart"), "eggs").w(3).await?;
             let put = carts.put("cart", "milk").w(3).await?;
             cluster.until(secs(9)).await;
             carts.delete("cart", put.context).w(3).await?;
