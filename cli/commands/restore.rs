@@ -120,5 +120,14 @@ fn as_text(RestoreReport { report, added_users, missing }: &RestoreReport) -> St
             output::counted(missing.len(), "file")
         ));
     }
+    let deltas = missing.iter().filter(|gap| gap.lost_leaves > 0).count();
+    if deltas > 0 {
+        let leaves: u32 = missing.iter().map(|gap| gap.lost_leaves).sum();
+        lines.push(output::wrapped(&format!(
+            "With {} among them, the unchanged keys of up to {leaves} Merkle leaves are missing too; a partition has \
+             1024 leaves. An earlier backup may be more complete.",
+            output::counted(deltas, "delta")
+        )));
+    }
     lines.join("\n")
 }

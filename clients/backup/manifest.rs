@@ -2,6 +2,7 @@
 
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
+use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::client::ExportedUser;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -180,6 +181,15 @@ impl Manifest {
         let is_inside = |file: &str| file.starts_with("segments/") && !file.contains("..");
         if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file)) {
             return Err("a partition count or a path is out of range".to_owned());
+        }
+        // The length bounds the memory of a decompression. The longest segment is one record, which fits a reply.
+        let len_max = u64::from(ANSWER_FRAME_LEN_MAX);
+        for (_, Segment { file, contents, .. }) in manifest.segments() {
+            if let Some(contents) = contents
+                && contents.len > len_max
+            {
+                return Err(format!("{file} has {} bytes of records, and the limit is {len_max}", contents.len));
+            }
         }
         Ok(manifest)
     }

@@ -63,12 +63,20 @@ pub async fn restore_bucket(
     }
     // Check the target before the long verification, to fail fast, and again afterwards.
     check_target(target.client, &policy).await?;
+    let mut transactions = transaction_segments(manifest);
     let of_bucket = Manifest {
         buckets: vec![original.clone()],
         ..manifest.without(|index, segment| index.keyspace != original.keyspace() || !segment.may_have(original.id))
     };
-    let source = Source { repository, whole: manifest, bucket: original };
-    let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
+    let (manifest, mut gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
+    if transactions.may_split_transactions && original.is_linearizable() {
+        // Without its transaction record, a committed intent would be discarded.
+        let (intact, mut more) = intact_part(repository, &transactions, options.rate, options.is_partial).await?;
+        more.retain(|gap| gaps.iter().all(|known| known.file != gap.file));
+        gaps.append(&mut more);
+        transactions = intact;
+    }
+    let source = Source { repository, transactions: &transactions, bucket: original };
     let existing = check_target(target.client, &policy).await?;
     let is_new = existing.is_none();
     let indexes = policy.table.as_ref().map_or(&[][..], |schema| &schema.indexes);
@@ -99,6 +107,15 @@ pub async fn restore_bucket(
         ));
     }
     Ok(Restored { totals: totals?, gaps, users: Vec::new() })
+}
+
+/// The part of a backup that has the transaction records, in all keyspaces.
+fn transaction_segments(manifest: &Manifest) -> Manifest {
+    let buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| bucket.holds_transactions()).cloned());
+    let segments = manifest.without(|index, segment| {
+        !buckets.iter().any(|bucket| bucket.keyspace() == index.keyspace && segment.may_have(bucket.id))
+    });
+    Manifest { buckets, ..segments }
 }
 
 async fn write_keys(
@@ -149,7 +166,7 @@ pub async fn values_of(
     now: WallTime,
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
     let bucket = bucket_in(manifest, name)?;
-    let source = Source { repository, whole: manifest, bucket };
+    let source = Source { repository, transactions: &transaction_segments(manifest), bucket };
     let mut keys = Vec::new();
     for index in manifest.slices.iter().filter(|index| index.keyspace == bucket.keyspace()) {
         let slice = SliceRecords::open(repository, manifest, index).await?;
@@ -194,8 +211,8 @@ fn primary_key(bucket: &Bucket) -> Option<&KeySchema> {
 /// One bucket of a backup.
 struct Source<'a> {
     repository: &'a Repository,
-    /// With all keyspaces, since a transaction record may be in another one.
-    whole: &'a Manifest,
+    /// See [`transaction_segments`].
+    transactions: &'a Manifest,
     bucket: &'a Bucket,
 }
 
@@ -249,26 +266,20 @@ impl Source<'_> {
         Ok(records)
     }
 
-    /// Looks up a transaction record in the backup; `None` if it is absent, or its segment is damaged.
+    /// Looks up a transaction record in the backup; `None` if it is absent.
     async fn transaction_record(&self, address: &KeyAddress) -> Result<Option<TransactionRecord>, BackupError> {
-        let Some(bucket) = self.whole.buckets.iter().find(|bucket| bucket.id == address.bucket) else {
+        let Some(bucket) = self.transactions.buckets.iter().find(|bucket| bucket.id == address.bucket) else {
             return Ok(None);
         };
-        let (hash, bits) = (KeyHash::of(bucket.id, &address.key), self.whole.partition_bits);
+        let (hash, bits) = (KeyHash::of(bucket.id, &address.key), self.transactions.partition_bits);
         let slice = SliceId { partition: hash.partition(bits), keyspace: bucket.keyspace() };
-        let Some(mut index) = self.whole.slices.iter().find(|index| index.slice() == slice).cloned() else {
+        let Some(mut index) = self.transactions.slices.iter().find(|index| index.slice() == slice).cloned() else {
             return Ok(None);
         };
         index.segments.retain(|segment| segment.current.contains(leaf_of(hash, bits)) && segment.may_have(bucket.id));
-        let slice = match SliceRecords::open(self.repository, self.whole, &index).await {
-            Err(BackupError::Damaged { .. }) => return Ok(None),
-            slice => slice?,
-        };
+        let slice = SliceRecords::open(self.repository, self.transactions, &index).await?;
         for position in 0..index.segments.len() {
-            let records = match self.records(&slice, position, bucket.id).await {
-                Err(BackupError::Damaged { .. }) => continue,
-                records => records?,
-            };
+            let records = self.records(&slice, position, bucket.id).await?;
             if let Some((_, record)) = records.iter().find(|(key, _)| *key == address.key) {
                 return Ok(record.live().find_map(|version| TransactionRecord::decode(version.bytes()?)));
             }

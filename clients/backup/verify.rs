@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU64;
 
+use cartwheel::merkle::LEAVES;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 
@@ -24,6 +25,8 @@ pub struct Gap {
     pub buckets: Vec<String>,
     /// The size of the file.
     pub bytes: u64,
+    /// For a delta: the Merkle leaves, of the slice's 1024, whose records in earlier files are left out with it.
+    pub lost_leaves: u32,
 }
 
 /// Reads every segment of a backup, and compares it with the checksum in the manifest. Notes and marks each missing or
@@ -40,9 +43,12 @@ pub async fn intact_part(
     is_partial: bool,
 ) -> Result<(Manifest, Vec<Gap>), BackupError> {
     let gaps = gaps(repository, manifest, rate).await?;
-    for Gap { error, partition, buckets, .. } in &gaps {
-        repository
-            .note(&format!("{error}: it has keys of partition {partition} in the buckets {}", buckets.join(", ")));
+    for Gap { error, partition, buckets, lost_leaves, .. } in &gaps {
+        let mut note = format!("{error}: it has keys of partition {partition} in the buckets {}", buckets.join(", "));
+        if *lost_leaves > 0 {
+            note += &format!("; it is a delta, so {lost_leaves} of the partition's {LEAVES} leaves are lost with it");
+        }
+        repository.note(&note);
     }
     match gaps.first() {
         Some(first) if !is_partial => {
@@ -101,6 +107,7 @@ async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZero
                     .map(|bucket| bucket.name.clone())
                     .collect(),
                 bytes: segment.bytes,
+                lost_leaves: if segment.is_delta() { segment.current.count() } else { 0 },
             }),
             Err(error) => return Err(error),
         }

@@ -54,7 +54,8 @@ async fn an_incremental_backup_has_only_the_changed_keys_and_every_restore_appli
         fs::remove_file(file).unwrap();
     }
     let partial = start(1, 1).await;
-    on(&partial, &["restore", target, "--partial"]).await;
+    let report = on(&partial, &["restore", target, "--partial"]).await.json();
+    assert!(report["missing"].as_array().unwrap().iter().all(|gap| gap["lost_leaves"].as_u64() > Some(0)), "{report}");
     let restored = partial.client().await;
     assert!((8000..8980).contains(&count(&restored, "default").await));
     for key in &all[..20] {
