@@ -33,7 +33,7 @@ const OUTCOMES_AT_ONCE: usize = 16;
 /// Never returns. Sleeps while the cluster has no table.
 pub async fn backfill_dedup_histories(node: Arc<NodeContext>) {
     // Two loops, since a page from a peer that hangs takes longer than the port holds a retry for its outcome.
-    join(repeat(&node, Backfill::Outcomes), repeat(&node, Backfill::Histories)).await;
+    join(run_backfill(&node, Backfill::Outcomes), run_backfill(&node, Backfill::Histories)).await;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,14 +42,15 @@ enum Backfill {
     Histories,
 }
 
-async fn repeat(node: &NodeContext, backfill: Backfill) {
+/// Attempts one kind of backfill periodically, while the cluster has a table.
+async fn run_backfill(node: &NodeContext, backfill: Backfill) {
     let mut had_tables = false;
     loop {
         let changed = node.shards.ring.changed();
         let has_tables = node.ring().buckets().any(|bucket| bucket.table.is_some());
         if !has_tables || failpoints::is_planted(PlantedBug::SkipDedupBackfill) {
             if had_tables && backfill == Backfill::Outcomes {
-                // A replica that has restarted has no outcomes to free.
+                // The last table is gone, so free all outcomes. An error means a restart, which has freed them too.
                 let _ = expire_outcomes(node, WallTime(u64::MAX)).await;
             }
             had_tables = false;

@@ -137,7 +137,8 @@ impl CopyCheck {
         self.change_vote = Some((epoch, outcome));
     }
 
-    /// Whether the node serves no register, since a seed may know that the cluster has grown.
+    /// Whether this node, the only member of its stored layout, has yet to hear from a seed. Until then it serves no
+    /// register: its store may be a copy from before the cluster has grown.
     pub fn awaits_seed(&self) -> bool {
         !self.awaited_seeds.is_empty()
     }

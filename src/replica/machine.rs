@@ -182,6 +182,7 @@ impl<A: Clone> Replica<A> {
     /// Sets the writer of the change log. The caller must call [`Self::flush`] next.
     pub fn open_log(&mut self, writer: LogWriter, effects: &mut Vec<Effect<A>>) {
         if writer.needs_a_batch() {
+            // The batch has no record: the writer adds its checkpoint, which reserves the log's next blocks.
             self.pipeline.batch_for(Durability::Synced, effects);
         }
         self.pipeline.feed = writer;

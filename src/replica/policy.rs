@@ -18,7 +18,7 @@ use super::merge::{self, Processed};
 use super::mint::Mint;
 use super::pruning::Pruning;
 use super::reply::{RecordReply, ReplicaError};
-use super::write::{self, Earlier, Written, is_restamped, outranking, without_taken};
+use super::write::{self, Earlier, Written, is_restamped, outranking, without_pruned_counters};
 use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
@@ -330,18 +330,19 @@ impl Policy {
         let Ok(existing) = before.as_ref().map_or_else(|| Ok(Record::new()), Record::decode_unchecked) else {
             return Decision::Reply(command.failure(ReplicaError::Corrupt));
         };
-        let ours = Processed::of(command, clocks);
-        let taken = without_taken(write, &existing, &ours);
+        let processed = Processed::of(command, clocks);
+        let pruned_write = without_pruned_counters(write, &existing, &processed);
         let deletable = data_types::deletable(write, &existing);
         // The context is ahead of this replica if the replica has missed the value.
         let has_missed_a_value = write.deletes_what_it_saw()
-            && !write.context.history.is_within(|dot| existing.history().contains(dot) || ours.covers(dot));
-        let (mut found, written) = match write.terms.as_deref().filter(|terms| terms.update == Some(Update::Add)) {
+            && !write.context.history.is_within(|dot| existing.history().contains(dot) || processed.covers(dot));
+        let (mut values_found, written) = match write.terms.as_deref().filter(|terms| terms.update == Some(Update::Add))
+        {
             Some(terms) => (
                 data_types::found_elements(write, terms, &existing),
-                self.added(command, (write, terms), existing, &ours),
+                self.added(command, (write, terms), existing, &processed),
             ),
-            None => (has_missed_a_value.into(), self.written_by(command, &taken, existing, &ours)),
+            None => (has_missed_a_value.into(), self.written_by(command, &pruned_write, existing, &processed)),
         };
         match written {
             Ok((mut written, repeated)) => {
@@ -352,14 +353,16 @@ impl Policy {
                 if let Some(dot) = written.dot.filter(|_| !repeated) {
                     self.finished.remember(write.request, &command.key, (dot, written.stamp));
                 }
-                self.settle(command, before.as_ref(), &mut written, &ours);
+                self.prune_counters(command, before.as_ref(), &mut written, &processed);
                 if command.rule == ConflictRule::Lww {
                     self.outranked = outranking(&written.record, written.stamp, |id| id == write.request);
                 }
-                found = found.max(deletable.saturating_sub(data_types::deletable(write, &written.record)));
+                // A delete has also found the values that it has removed.
+                values_found =
+                    values_found.max(deletable.saturating_sub(data_types::deletable(write, &written.record)));
                 Decision::Write(Box::new(Prepared {
                     result: WriteResult {
-                        found: u32::try_from(found).unwrap_or(u32::MAX),
+                        found: u32::try_from(values_found).unwrap_or(u32::MAX),
                         total: data_types::total(write, &written.record),
                     },
                     record: written.record.encode(),
@@ -374,7 +377,13 @@ impl Policy {
     }
 
     /// Prunes old counters from the record that a write produces, and from the write's context.
-    fn settle<A>(&mut self, command: &Command<A>, before: Option<&Bytes>, written: &mut Written, ours: &Processed<'_>) {
+    fn prune_counters<A>(
+        &mut self,
+        command: &Command<A>,
+        before: Option<&Bytes>,
+        written: &mut Written,
+        ours: &Processed<'_>,
+    ) {
         if !ours.is_owner() {
             return;
         }

@@ -276,7 +276,7 @@ pub(super) fn outranking(record: &Record, own: Stamp, is_own: impl Fn(RequestId)
 /// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
 /// ids would count as newer than the record's. If all counters were pruned, drops the context's dedup ids (long
 /// obsolete) instead, because an empty context would turn the write into a blind write.
-pub(super) fn without_taken<'a>(
+pub(super) fn without_pruned_counters<'a>(
     write: &'a ClientWrite,
     existing: &Record,
     ours: &Processed<'_>,

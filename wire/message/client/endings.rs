@@ -14,25 +14,32 @@ impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
-        // `RestoreBegin` creates buckets and users. The kinds in the second arm change a setting, like `JobsChange`.
         match kind {
-            RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
-            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND => self.ends(JobsChange::KIND),
-            KeyLogRead::KIND => self.ends(SliceRead::KIND),
-            BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.ends(kind),
-            Watch::KIND => is_of_watches(self) || self.ends(kind),
-            RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
-            Query::KIND => is_of_queries(self) || self.ends(Get::KIND),
+            // It creates buckets and users.
+            RestoreBegin::KIND => {
+                self.is_general_error_of(BucketCreate::KIND) || self.is_general_error_of(UserChange::KIND)
+            }
+            // Each changes one setting in the metadata.
+            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND => {
+                self.is_general_error_of(JobsChange::KIND)
+            }
+            KeyLogRead::KIND => self.is_general_error_of(SliceRead::KIND),
+            BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.is_general_error_of(kind),
+            Watch::KIND => is_watch_error(self) || self.is_general_error_of(kind),
+            RecordMerge::KIND => is_merge_error(self) || self.is_general_error_of(kind),
+            Query::KIND => is_query_error(self) || self.is_general_error_of(Get::KIND),
             // A prefix in a partitioned bucket is read by a query.
-            Scan::KIND => self.ends(kind) || self.ends(Get::KIND),
-            Transact::KIND => is_of_transactions(self) || self.ends(Put::KIND) && !is_of_single_keys(self),
-            GetSnapshot::KIND => is_of_snapshots(self) || self.ends(Get::KIND),
-            _ => self.ends(kind),
+            Scan::KIND => self.is_general_error_of(kind) || self.is_general_error_of(Get::KIND),
+            Transact::KIND => {
+                is_transaction_error(self) || self.is_general_error_of(Put::KIND) && !is_single_key_error(self)
+            }
+            GetSnapshot::KIND => is_snapshot_error(self) || self.is_general_error_of(Get::KIND),
+            _ => self.is_general_error_of(kind),
         }
     }
 
-    /// The general rule behind `can_end`: whether this error can end a request of this kind.
-    fn ends(&self, kind: Kind) -> bool {
+    /// The rule for the kinds that `can_end` does not derive from other kinds.
+    fn is_general_error_of(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::VersionInactive { .. } | Self::Other { .. } => {
@@ -43,8 +50,8 @@ impl RequestError {
                 kind == Hello::KIND
             }
             Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
-            Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_of_batches(kind),
-            Self::BatchTooLong { .. } => is_of_batches(kind) || matches!(kind, Get::KIND | Put::KIND),
+            Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_batch(kind),
+            Self::BatchTooLong { .. } => is_batch(kind) || matches!(kind, Get::KIND | Put::KIND),
             Self::UnknownBucket { .. } => {
                 names_a_key(kind)
                     || lists(kind)
@@ -67,7 +74,7 @@ impl RequestError {
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
             Self::NotServing { .. } => {
-                writes(kind) || matches!(kind, Get::KIND | Hello::KIND | BucketCreate::KIND) || is_of_slices(kind)
+                writes(kind) || matches!(kind, Get::KIND | Hello::KIND | BucketCreate::KIND) || is_slice_request(kind)
             }
             Self::StoreFailed { .. } => {
                 writes(kind)
@@ -105,17 +112,17 @@ impl RequestError {
     }
 }
 
-fn is_of_queries(error: &RequestError) -> bool {
+fn is_query_error(error: &RequestError) -> bool {
     matches!(error, RequestError::NotPartitioned { .. } | RequestError::BadCursor(_))
 }
 
-fn is_of_transactions(error: &RequestError) -> bool {
+fn is_transaction_error(error: &RequestError) -> bool {
     use RequestError::{RequestIdReused, TransactionAborted, TransactionFailed};
     matches!(error, TransactionFailed { .. } | TransactionAborted { .. } | RequestIdReused)
 }
 
 /// The errors of puts that no transaction has.
-fn is_of_single_keys(error: &RequestError) -> bool {
+fn is_single_key_error(error: &RequestError) -> bool {
     use RequestError::{
         BadContext, BadQuorum, BatchTooLong, BoundExceeded, ConditionFailed, ContextRequired, CounterOverflow,
         IncrementInDoubt, NotAnInteger, Outranked, SetFull, TooManySiblings, WrongStamp, WrongType,
@@ -127,7 +134,7 @@ fn is_of_single_keys(error: &RequestError) -> bool {
 }
 
 /// The errors of a snapshot read beyond those of a get. Keys that keep changing are read by a transaction.
-fn is_of_snapshots(error: &RequestError) -> bool {
+fn is_snapshot_error(error: &RequestError) -> bool {
     use RequestError::{
         AnswerTooLarge, BadTransaction, ClockOff, DiskFull, NotLinearizable, NotStored, TransactionAborted,
     };
@@ -135,12 +142,12 @@ fn is_of_snapshots(error: &RequestError) -> bool {
         || matches!(error, ClockOff { .. } | DiskFull { .. } | NotStored { .. } | TransactionAborted { .. })
 }
 
-fn is_of_merges(error: &RequestError) -> bool {
+fn is_merge_error(error: &RequestError) -> bool {
     use RequestError::{KeyLength, NotServing, NotStored, UnknownBucket};
     matches!(error, UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | NotStored { .. })
 }
 
-fn is_of_watches(error: &RequestError) -> bool {
+fn is_watch_error(error: &RequestError) -> bool {
     use RequestError::{
         KeyLength, NotServing, OwnersDown, QuorumUnreachable, Restoring, TimeUnverified, UnknownBucket,
     };
@@ -160,11 +167,11 @@ fn names_a_key(kind: Kind) -> bool {
     matches!(kind, Get::KIND | Put::KIND | Delete::KIND | Locate::KIND | Tombstone::KIND)
 }
 
-fn is_of_batches(kind: Kind) -> bool {
+fn is_batch(kind: Kind) -> bool {
     matches!(kind, GetBatch::KIND | PutBatch::KIND | DeleteBatch::KIND)
 }
 
-fn is_of_slices(kind: Kind) -> bool {
+fn is_slice_request(kind: Kind) -> bool {
     matches!(kind, SliceRead::KIND | SliceLeaves::KIND | SliceWrite::KIND)
 }
 
