@@ -163,7 +163,9 @@ impl Engine {
             PACKED => Either::Left(self.entries(PACKED, &range.from, &range.until)?),
             family => {
                 let direction = if range.is_reversed { Direction::Reverse } else { Direction::Forward };
-                Either::Right(self.stored(family, (&range.from, &range.until), direction, range.selection.as_ref())?)
+                // Each part has an iterator with its own bounds, or a step would cross RocksDB's tombstones beyond it.
+                let read = move |part| self.stored(family, part, direction, range.selection.as_ref());
+                Either::Right(range.parts().into_iter().map(read).flatten_ok().map(Result::flatten))
             }
         };
         let mut cpu_yield = (priority == ReadPriority::Background).then(CpuYield::begin);

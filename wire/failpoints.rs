@@ -540,6 +540,10 @@ planted_bugs! {
     SkipTheTombstoneIndex,
     /// A node reports an erasure without waiting for the deletes that it has missed.
     EraseBeforeTheGcRound,
+    /// A dead range stays as it is when a key in it is written.
+    KeepADeadRangeAfterAWrite,
+    /// A query ignores a tombstone of one owner, because another owner has skipped its key.
+    TrustAnotherOwnersDeadRange,
 }
 
 #[cfg(feature = "failpoints")]

@@ -150,5 +150,6 @@ fn range(owner: NodeId, after: &Bytes, entries_max: usize) -> Range {
         bytes_max: RANGE_BYTES_MAX,
         is_reversed: false,
         selection: None,
+        skipped: Vec::new(),
     }
 }

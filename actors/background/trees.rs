@@ -125,6 +125,7 @@ pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
         bytes_max: RANGE_BYTES_MAX,
         is_reversed: false,
         selection: None,
+        skipped: Vec::new(),
     }
 }
 

@@ -136,6 +136,7 @@ impl ExtensionStore {
             bytes_max: RANGE_BYTES_MAX,
             is_reversed: false,
             selection: None,
+            skipped: Vec::new(),
         };
         let credit = Credit::of(&self.reads, 1).await?;
         let (reply, received) = oneshot::channel();

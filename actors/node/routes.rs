@@ -66,7 +66,7 @@ impl Routes<'_> {
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
         let silent_after = millis(self.options.config.coordination.silent_ms);
-        Queries { lists: self.lists(&lists), silent_after }.routes(&mut router);
+        Queries::new(self.lists(&lists), silent_after, self.options.config.repair.dead_run_min).routes(&mut router);
         transactions.routes(&mut router);
         let watches =
             Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);

@@ -7,23 +7,34 @@ use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failure::LATE_AFTER;
 use cartwheel::message::client::{Get, Got, Queried, Query, QuorumOptions, RequestError, Scan, Scanned};
-use cartwheel::message::query::{ReplicaQueried, ReplicaQuery};
+use cartwheel::message::query::{ReplicaQueried, ReplicaQuery, TombstonesConfirm};
 use cartwheel::node::NodeId;
 use cartwheel::query::{Found, PrefixScan, QueryPage, QueryRound};
 use cartwheel::replica::OwnerQuery;
 use cartwheel::time::{Moment, WallTime};
 use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::Semaphore;
 
 use super::Listings;
 use crate::bridge::{CallError, Router};
 
+/// The requests `TombstonesConfirm` that a node has in flight. Further ones are left out: a later query sends them.
+const CONFIRMS_MAX: usize = 32;
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub struct Queries {
-    pub lists: Listings,
+    lists: Listings,
     /// The time after which an owner that has not replied counts as down.
-    pub silent_after: Duration,
+    silent_after: Duration,
+    dead_run_min: usize,
+    confirms: Arc<Semaphore>,
 }
 
 impl Queries {
+    pub fn new(lists: Listings, silent_after: Duration, dead_run_min: usize) -> Self {
+        Self { lists, silent_after, dead_run_min, confirms: Arc::new(Semaphore::new(CONFIRMS_MAX)) }
+    }
+
     pub fn routes(self, router: &mut Router) {
         let shared = Arc::new(self);
         let queries = Arc::clone(&shared);
@@ -43,6 +54,11 @@ impl Queries {
                 queries.lists.outcomes.lock().count(&scanned);
                 scanned
             }
+        });
+        let queries = Arc::clone(&shared);
+        router.route(move |request: TombstonesConfirm| {
+            let queries = Arc::clone(&queries);
+            async move { queries.find_dead_ranges(request).await }
         });
         router.route(move |query: ReplicaQuery| {
             let queries = Arc::clone(&shared);
@@ -69,31 +85,45 @@ impl Queries {
 
     async fn page(&self, query: Query, wait: Duration) -> Result<Queried, RequestError> {
         let Listings { node, ring, buckets, clock, .. } = &self.lists;
-        let deadline = clock.now().after(wait);
-        let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query)?;
-        while let Some(round) = page.next_round(&ring.current(), *node)? {
-            let found = self.ask_owners(round, deadline).await;
+        let (began, deadline) = (clock.now(), clock.now().after(wait));
+        let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query, self.dead_run_min)?;
+        let is_out_of_time = |page: &QueryPage| page.is_out_of_time(clock.now().since(began), wait);
+        while !is_out_of_time(&page)?
+            && let Some(mut round) = page.next_round(&ring.current(), *node)?
+        {
+            let found = self.ask_owners(&mut round, deadline).await;
             // The owners refuse a bucket that is gone, which is no lack of a quorum.
             ring.read().check_not_deleted(page.bucket())?;
-            let Found { mut keys, reached } = found?;
-            while !keys.is_empty() && page.room() > 0 {
-                let rest = keys.split_off(keys.len().min(page.room()));
-                let mut next = self.with_gets(&page, keys, deadline).await?.into_iter();
-                while page.room() > 0
-                    && let Some((key, got)) = next.next()
-                {
-                    page.add(key, got);
+            page.add_round(found?);
+            loop {
+                if let Some(request) = page.take_confirmed(&ring.read()) {
+                    self.tell_owners(&round, &request);
                 }
-                keys = next.map(|(key, got)| (key, Some(got))).chain(rest).collect();
-            }
-            if keys.is_empty() {
-                page.end_round(reached.as_ref());
+                let keys = page.gets();
+                if keys.is_empty() || is_out_of_time(&page)? {
+                    break;
+                }
+                page.add_gets(self.get_all(&page, keys, deadline).await?);
             }
         }
         Ok(page.finish())
     }
 
-    async fn ask_owners(&self, mut round: QueryRound, deadline: Moment) -> Result<Found, RequestError> {
+    /// Does not wait for the owners. One that misses the request sends its tombstones to a later query.
+    fn tell_owners(&self, round: &QueryRound, request: &TombstonesConfirm) {
+        for owner in round.owners_to_tell(&self.lists.shards.monitor.ranking.current()) {
+            let Ok(permit) = Arc::clone(&self.confirms).try_acquire_owned() else {
+                return;
+            };
+            let (peers, request) = (self.lists.peers.clone(), request.clone());
+            actix_rt::spawn(async move {
+                let _ = peers.call_within(owner, request, CONFIRM_TIMEOUT).await;
+                drop(permit);
+            });
+        }
+    }
+
+    async fn ask_owners(&self, round: &mut QueryRound, deadline: Moment) -> Result<Found, RequestError> {
         let Listings { peers, clock, shards, cluster_clock, secret, .. } = &self.lists;
         let (mut in_flight, mut late_at) = (FuturesUnordered::new(), clock.now().after(LATE_AFTER));
         let mut is_late = false;
@@ -110,7 +140,7 @@ impl Queries {
             }
             let wait = if is_late { self.silent_after } else { late_at.since(clock.now()) };
             match tokio::time::timeout(wait, in_flight.next()).await {
-                Ok(Some((owner, reply))) => note_reply(&mut round, owner, reply),
+                Ok(Some((owner, reply))) => note_reply(round, owner, reply),
                 Ok(None) => return Err(RequestError::overloaded()),
                 Err(_) if is_late => round.stop_awaiting(),
                 Err(_) => is_late = true,
@@ -119,32 +149,31 @@ impl Queries {
     }
 
     /// Reads the keys on which the owners have not agreed.
-    async fn with_gets(
-        &self,
-        page: &QueryPage,
-        keys: Vec<(Bytes, Option<Got>)>,
-        deadline: Moment,
-    ) -> Result<Vec<(Bytes, Got)>, RequestError> {
-        let mut gets = Vec::new();
-        for (key, _) in keys.iter().filter(|(_, got)| got.is_none()) {
-            let (bucket, key) = (page.bucket().name.clone(), key.clone());
+    async fn get_all(&self, page: &QueryPage, keys: Vec<Bytes>, deadline: Moment) -> Result<Vec<Got>, RequestError> {
+        let mut gets = Vec::with_capacity(keys.len());
+        for key in keys {
+            let bucket = page.bucket().name.clone();
             // The key may be absent from the owners that a fallback stands in for.
             let options = QuorumOptions { strict: true, ..QuorumOptions::default() };
             gets.push(KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: None }));
         }
-        let mut replies = self.lists.shards.ask_all(gets, deadline, None).await.into_iter();
-        let mut all = Vec::with_capacity(keys.len());
-        for (key, got) in keys {
-            let got = match got {
-                Some(got) => got,
-                None => {
-                    let reply = replies.next().unwrap_or(Err(RequestError::overloaded()))?;
-                    reply.into_got().map_err(RequestError::bad_reply)?
-                }
-            };
-            all.push((key, got));
-        }
-        Ok(all)
+        let replies = self.lists.shards.ask_all(gets, deadline, None).await;
+        replies.into_iter().map(|reply| reply?.into_got().map_err(RequestError::bad_reply)).collect()
+    }
+
+    async fn find_dead_ranges(&self, request: TombstonesConfirm) -> Result<(), RequestError> {
+        let Listings { ring, shards, reader, .. } = &self.lists;
+        let ring = ring.current();
+        let Some(bucket) = ring.bucket_of(request.bucket).filter(|bucket| bucket.partitioned).cloned() else {
+            return Ok(());
+        };
+        let slice = ring.target(&bucket, &request.from).stored.slice();
+        let begun = shards.at_replica(slice, move |at| at.machine.begin_dead_range_check(&ring, &bucket, request));
+        let Some(check) = begun.await? else {
+            return Ok(());
+        };
+        let read = reader.read(check.range.clone()).await?;
+        shards.at_replica(slice, move |at| at.machine.end_dead_range_check(check, read)).await
     }
 
     async fn read_here(&self, request: ReplicaQuery) -> Result<ReplicaQueried, RequestError> {
@@ -166,7 +195,7 @@ impl Queries {
         let (before, snapshot) = (Arc::clone(&query), ring.clone());
         let terms = shards.at_replica(slice, move |at| at.machine.query_terms((&snapshot.read(), node), &before));
         let terms = terms.await?.ok_or_else(|| not_serving("it does not own the partition key in this layout"))?;
-        let (read, snapshot) = (reader.read(query.range()).await?, ring.clone());
+        let (read, snapshot) = (reader.read(query.range(&terms)).await?, ring.clone());
         let reply =
             shards.at_replica(slice, move |at| at.machine.answer_query((&snapshot.read(), node), &query, terms, read));
         reply.await?.ok_or_else(|| not_serving("its layout or its store has changed during the read"))

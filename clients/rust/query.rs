@@ -1,11 +1,12 @@
 //! Query: the items of one partition key.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::key::split_key;
-use cartwheel_wire::limits::LIST_LIMIT_MAX;
-use cartwheel_wire::message::client::{Queried, Query as QueryMessage};
+use cartwheel_wire::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
+use cartwheel_wire::message::client::{Queried, Query as QueryMessage, RequestError};
 use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
 
@@ -76,13 +77,38 @@ impl Bucket {
 range_options!(Query: "sort key");
 
 impl Query {
-    /// Reads one page.
+    /// Reads one page. Behind very many deleted or expired keys a page takes several requests, and the timeout applies to
+    /// each.
     pub async fn page(&self) -> Result<QueryPage, Error> {
+        let (mut message, mut page, mut bytes) = (self.message.clone(), QueryPage::default(), 0);
+        loop {
+            let Queried { items, next, is_progress } = self.send(&mut message).await?;
+            message.limit = message.limit.min(LIST_LIMIT_MAX).saturating_sub(items.len() as u32);
+            for item in items {
+                bytes += item.key.len() + item.got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
+                page.items.push(QueryItem { key: item.key, object: item.got.into() });
+            }
+            if !is_progress || bytes >= QUERY_PAGE_BYTES {
+                page.next = Some(next).filter(|next| !next.is_empty());
+                return Ok(page);
+            }
+            message.cursor = next;
+        }
+    }
+
+    async fn send(&self, message: &mut QueryMessage) -> Result<Queried, Error> {
         let (exchange, time) = (self.target.exchange(), self.target.time(self.timeout));
-        let owners = exchange.owners(&self.message.bucket, &self.message.partition_key);
-        let (Queried { items, next }, _) = exchange.ask_with_route(&self.message, owners, false, time).await?;
-        let items = items.into_iter().map(|item| QueryItem { key: item.key, object: item.got.into() }).collect();
-        Ok(QueryPage { items, next: Some(next).filter(|next| !next.is_empty()) })
+        let owners = exchange.owners(&message.bucket, &message.partition_key);
+        let lacks_progress = &exchange.settings.lacks_query_progress;
+        loop {
+            message.accepts_progress = !lacks_progress.load(Relaxed);
+            match exchange.ask_with_route(&*message, owners, false, time).await {
+                Err(Error::Refused { refusal: RequestError::Malformed { .. }, .. }) if message.accepts_progress => {
+                    lacks_progress.store(true, Relaxed);
+                }
+                reply => return Ok(reply?.0),
+            }
+        }
     }
 
     /// Streams the items of all pages, each read when the stream is polled. An error ends the stream; the key of the last

@@ -1,6 +1,7 @@
 //! Client settings, shared by all its parts.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ pub(crate) struct Settings {
     pub(crate) retries: u32,
     pub(crate) hedging: bool,
     pub(crate) linearizable: Arc<LinearizableBuckets>,
+    /// Whether a node of release 1.1 has refused a query that accepts progress.
+    pub(crate) lacks_query_progress: Arc<AtomicBool>,
     pub(crate) counters: Arc<SentCounters>,
     pub(crate) handshake: Arc<Handshake>,
     pub(crate) connect: Arc<dyn Connect>,

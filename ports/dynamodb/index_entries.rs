@@ -13,7 +13,7 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{Condition, Delete, Got, Operation, QuorumOptions, RequestError, Sibling};
 use cartwheel::table::{TableSchema, revision_of_index};
-use cartwheel_items::{Item, decode_item};
+use cartwheel_items::{Item, Outline, decode_item, is_key_attribute};
 use tokio::time::Instant;
 
 use crate::errors::undecodable;
@@ -38,7 +38,7 @@ pub struct NamedItem {
     pub entry: Bytes,
     pub key: Bytes,
     pub stored: Bytes,
-    pub item: Item,
+    pub outline: Outline,
 }
 
 /// The entries that their items don't need.
@@ -53,8 +53,12 @@ pub fn decoded(value: &[u8]) -> Result<Item, RequestError> {
     decode_item(value).map_err(|_| undecodable("a stored item"))
 }
 
-pub fn item_of(got: &Got) -> Result<Option<Item>, RequestError> {
-    got.values.first().map(|stored| decoded(&stored.value)).transpose()
+/// The size of a stored item, and its attributes that are keys of the table or of an index.
+pub fn outline_of(schema: &TableSchema, value: &[u8]) -> Result<Outline, RequestError> {
+    let is_key = |name: &str| {
+        is_key_attribute(name, &schema.key) || schema.indexes.iter().any(|index| is_key_attribute(name, &index.key))
+    };
+    Outline::of(value, is_key).map_err(|_| undecodable("a stored item"))
 }
 
 impl<'a> IndexEntries<'a> {
@@ -76,7 +80,10 @@ impl<'a> IndexEntries<'a> {
 
     /// The entries that a stored item needs.
     pub fn needed_by(&self, key: &[u8], got: &Got) -> Result<Vec<Entry>, RequestError> {
-        let keys = item_of(got)?.map(|item| entry_keys(self.schema, key, &item)).unwrap_or_default();
+        let Some(stored) = got.values.first() else {
+            return Ok(Vec::new());
+        };
+        let keys = entry_keys(self.schema, key, &outline_of(self.schema, &stored.value)?.attributes);
         Ok(keys.into_iter().map(|entry| (entry, got.version.unwrap_or(0))).collect())
     }
 
@@ -105,7 +112,7 @@ impl<'a> IndexEntries<'a> {
         &self,
         entries: &[Entry],
         stale: &mut Stale,
-        mut take: impl FnMut(NamedItem),
+        mut take: impl FnMut(NamedItem) -> Result<(), RequestError>,
     ) -> Result<(), RequestError> {
         let keys = BTreeSet::from_iter(entries.iter().filter_map(|(entry, _)| Some(parse_entry(entry)?.1)));
         let stored = self.session.as_node().get_all(&self.table.name, keys.iter().cloned().collect()).await?;
@@ -123,8 +130,8 @@ impl<'a> IndexEntries<'a> {
                 stale.others.push(entry.clone());
                 continue;
             };
-            let item = decoded(value)?;
-            let needed = entry_keys(self.schema, &key, &item);
+            let outline = outline_of(self.schema, value)?;
+            let needed = entry_keys(self.schema, &key, &outline.attributes);
             if !needed.contains(&entry.0) {
                 if needed.iter().any(|present| partition_part(present) == partition_part(&entry.0)) {
                     stale.moved.push(entry.clone());
@@ -132,7 +139,7 @@ impl<'a> IndexEntries<'a> {
                     stale.others.push(entry.clone());
                 }
             }
-            take(NamedItem { entry: entry.0.clone(), key, stored: value.clone(), item });
+            take(NamedItem { entry: entry.0.clone(), key, stored: value.clone(), outline })?;
         }
         Ok(())
     }
@@ -178,7 +185,7 @@ impl<'a> IndexEntries<'a> {
     pub async fn find_stale(&self, keys: Vec<Bytes>) -> Result<Stale, RequestError> {
         let mut stale = Stale::default();
         for entries in self.read(keys).await?.chunks(ITEMS_AT_ONCE) {
-            self.resolve(entries, &mut stale, drop).await?;
+            self.resolve(entries, &mut stale, |_| Ok(())).await?;
         }
         Ok(stale)
     }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::message::client::RequestError;
 use cartwheel::table::{Index, IndexProjection, TableSchema};
 use cartwheel_dynamodb_api::{MAX_PAGE_BYTES, Range};
-use cartwheel_items::{encode_item, is_projected, item_size};
+use cartwheel_items::{Outline, encode_item, is_projected, item_size};
 
-use crate::index_entries::NamedItem;
+use crate::index_entries::{NamedItem, decoded};
 use crate::keys::{KeyRange, entry_key, sort_part};
 
 pub struct IndexPage<'a> {
@@ -37,13 +38,14 @@ impl<'a> IndexPage<'a> {
     }
 
     /// Adds an item unless it is outside the range, or in the page already. Returns the bytes that the page keeps of it.
-    pub fn add(&mut self, NamedItem { entry, key, mut stored, mut item }: NamedItem) -> usize {
+    pub fn add(&mut self, NamedItem { entry, key, mut stored, outline }: NamedItem) -> Result<usize, RequestError> {
+        let Outline { mut size, attributes: item, .. } = outline;
         let mut place = entry_key(self.index, &key, &item);
         if failpoints::is_planted(PlantedBug::TrustAnIndexEntry) {
             place = Some(entry.clone());
         }
         let Some(place) = place else {
-            return 0;
+            return Ok(0);
         };
         let is_in_range = match self.range {
             // Two partition keys may share the hash in their entries.
@@ -53,19 +55,20 @@ impl<'a> IndexPage<'a> {
             Range::Scan { .. } => self.keys.contains(&place),
         };
         if !is_in_range || place != entry && failpoints::is_planted(PlantedBug::DropAMovedItem) {
-            return 0;
+            return Ok(0);
         }
         if !self.found.insert(key) {
-            return 0;
+            return Ok(0);
         }
         // A page of small projections may have thousands of large items.
         if self.index.projection != IndexProjection::All {
+            let mut item = decoded(&stored)?;
             item.retain(|name, _| is_projected(name, self.index, self.schema));
-            stored = encode_item(&item).into();
+            (stored, size) = (encode_item(&item).into(), item_size(&item));
         }
         let len = stored.len();
-        self.ahead.insert(place, (stored, item_size(&item)));
-        len
+        self.ahead.insert(place, (stored, size));
+        Ok(len)
     }
 
     /// Moves the items that sort up to `entry` from `ahead` to `passed`. Call it once all entries up to it are added.
@@ -87,7 +90,12 @@ impl<'a> IndexPage<'a> {
         self.passed.len() >= self.limit || self.passed_bytes >= MAX_PAGE_BYTES
     }
 
-    /// The encoded items in the order of the read. The page must be full, or have passed all entries of its range.
+    /// Ends the page at the last entry that was read. A later page finds the items that have moved beyond it.
+    pub fn cut(&mut self) {
+        self.ahead.clear();
+    }
+
+    /// The encoded items in the order of the read. The page must be full or cut, or have passed all entries of its range.
     pub fn into_items(mut self) -> Vec<Bytes> {
         let is_reversed = self.is_reversed();
         if !self.is_full() {
@@ -127,8 +135,9 @@ mod tests {
         for &(name, old, new) in entries {
             let key = item_key(&schema, &item(name, old)).unwrap();
             let entry = entry_key(&schema.indexes[0], &key, &item(name, old)).unwrap();
-            let item = item(name, new);
-            page.add(NamedItem { entry: entry.clone(), key, stored: encode_item(&item).into(), item });
+            let stored = Bytes::from(encode_item(&item(name, new)));
+            let outline = Outline::of(&stored, |_| true).unwrap();
+            page.add(NamedItem { entry: entry.clone(), key, stored, outline }).unwrap();
             page.pass(&entry);
             if page.is_full() {
                 break;

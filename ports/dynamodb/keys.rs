@@ -62,6 +62,32 @@ pub fn item_partition(value: &Value) -> Vec<u8> {
     key
 }
 
+/// The bytes of the value from which [`item_partition`] has made a partition key.
+pub fn partition_bytes(partition: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = partition.splitn(2, |byte| *byte == b':').nth(1)?;
+    let mut bytes = Vec::new();
+    loop {
+        let (byte, after) = match rest {
+            [b'%', b'2', b'5', after @ ..] => (b'%', after),
+            [b'%', b'2', b'F', after @ ..] => (SORT_KEY_SEPARATOR, after),
+            [byte, after @ ..] => (*byte, after),
+            [] => return Some(bytes),
+        };
+        bytes.push(byte);
+        rest = after;
+    }
+}
+
+/// The bytes of the index's sort key in an entry.
+pub fn entry_sort_bytes(entry: &[u8]) -> Vec<u8> {
+    let (mut bytes, mut rest) = (Vec::new(), sort_part(entry));
+    while let [byte @ 0, 0xff, after @ ..] | [byte @ 1..=u8::MAX, after @ ..] = rest {
+        bytes.push(*byte);
+        rest = after;
+    }
+    bytes
+}
+
 /// The partition key of an index entry. Two values may share its hash, so a query compares each item's attribute too.
 pub fn entry_partition(index: &Index, value: &Value) -> Vec<u8> {
     format!("{:x}:{:06x}:{:016x}", index.number, segment_hash(value), xxh3_64(&bytes_of(value))).into_bytes()

@@ -14,6 +14,7 @@ mod index_page;
 mod indexer;
 mod invocation;
 mod keys;
+mod last_key;
 mod moved_entries;
 mod port;
 mod reads;

@@ -1,4 +1,5 @@
-//! Queries and Scans of a table or an index. A read goes on until its page is full or its range ends, or else it fails.
+//! Queries and Scans of a table or an index. A read goes on until its page is full or its range ends. Only a query
+//! may also end for its time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,11 +11,12 @@ use cartwheel::message::client::{ErrorKind, QueriedItem, Query, RequestError, Sc
 use cartwheel::table::Index;
 use cartwheel_dynamodb_api::{Range, Read, Wants};
 use cartwheel_items::{Item, SortCondition, Value, has_key};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, Stale, decoded, item_of};
+use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, Stale, outline_of};
 use crate::index_page::IndexPage;
 use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, sort_part};
+use crate::last_key;
 use crate::session::Session;
 
 /// The most stored bytes of one partition key that a query of a local index reads and sorts.
@@ -22,6 +24,9 @@ const COLLECTION_LEN_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a read waits for the removal of the stale entries that it has met.
 const REMOVAL_TIME: Duration = Duration::from_millis(100);
+
+/// The time after which a query that has met only deleted items, or too few others, returns its progress.
+const PROGRESS_AFTER: Duration = Duration::from_secs(5);
 
 pub struct Reader<'a, F> {
     /// The caller's role and the table's rate limit were checked before.
@@ -32,14 +37,16 @@ pub struct Reader<'a, F> {
 }
 
 /// The pages of a range of one partition key.
-struct Pages(Option<Query>);
+struct Pages {
+    /// `None` after the last page.
+    next: Option<Query>,
+    began: Instant,
+}
 
 impl Pages {
     fn new(bucket: &str, partition: Vec<u8>, range: KeyRange, reverse: bool, limit: u32) -> Self {
-        if range.is_empty() {
-            return Self(None);
-        }
-        Self(Some(Query {
+        let is_empty = range.is_empty();
+        let query = Query {
             bucket: bucket.to_owned(),
             partition_key: partition.into(),
             prefix: range.prefix.into(),
@@ -48,18 +55,26 @@ impl Pages {
             reverse,
             cursor: Bytes::new(),
             limit,
-        }))
+            accepts_progress: true,
+        };
+        Self { next: if is_empty { None } else { Some(query) }, began: Instant::now() }
     }
 
     async fn next(&mut self, session: &Session<'_>) -> Result<Option<Vec<QueriedItem>>, RequestError> {
-        let Some(query) = self.0.take() else {
+        let Some(query) = self.next.take() else {
             return Ok(None);
         };
         let page = session.ask(&query).await?;
         if !page.next.is_empty() {
-            self.0 = Some(Query { cursor: page.next, limit: grown(query.limit), ..query });
+            self.next = Some(Query { cursor: page.next, limit: grown(query.limit), ..query });
         }
         Ok(Some(page.items))
+    }
+
+    /// The last key that the pages have covered, once the time is over and the range is not.
+    fn overdue_at(&self) -> Option<&Bytes> {
+        let query = self.next.as_ref()?;
+        (self.began.elapsed() >= PROGRESS_AFTER).then_some(&query.cursor)
     }
 }
 
@@ -68,10 +83,11 @@ fn grown(limit: u32) -> u32 {
     LIST_LIMIT_MAX.min(4 * limit)
 }
 
-impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
-    pub async fn run(mut self) -> Result<(), RequestError> {
+impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
+    /// Returns the key attributes at which a query has run out of time.
+    pub async fn run(mut self) -> Result<Option<Item>, RequestError> {
         match (self.read.range, self.read.index) {
-            (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await,
+            (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await.map(|()| None),
             (Range::Query { partition, sort, is_reversed }, None) => self.query(partition, sort, is_reversed).await,
             (Range::Query { partition, sort, is_reversed }, Some(index)) => {
                 let mut range = KeyRange::of_entries(sort);
@@ -81,7 +97,7 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
                 if index.is_global {
                     self.query_global(index, partition, range, is_reversed).await
                 } else {
-                    self.query_local(index, partition, range, is_reversed).await
+                    self.query_local(index, partition, range, is_reversed).await.map(|()| None)
                 }
             }
         }
@@ -106,7 +122,7 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
         partition: &Value,
         sort: Option<&SortCondition>,
         reverse: bool,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Option<Item>, RequestError> {
         let mut range = KeyRange::of_items(sort);
         if let Some(after) = self.after(None) {
             range.skip_through(sort_part(&after), reverse);
@@ -114,14 +130,19 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
         let mut pages = Pages::new(&self.bucket.name, item_partition(partition), range, reverse, self.limit());
         while let Some(page) = pages.next(&self.session).await? {
             for QueriedItem { got, .. } in page {
-                if let Some(item) = item_of(&got)?
-                    && (self.take)(item) == Wants::NoMore
+                if let Some(stored) = got.values.first()
+                    && (self.take)(&stored.value) == Wants::NoMore
                 {
-                    return Ok(());
+                    return Ok(None);
                 }
             }
+            if let Some(key) = pages.overdue_at()
+                && let Some(reached) = last_key::of_item(&self.read.table.schema, key)
+            {
+                return Ok(Some(reached));
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     async fn query_global(
@@ -130,7 +151,7 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
         partition: &Value,
         range: KeyRange,
         reverse: bool,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Option<Item>, RequestError> {
         let entries = IndexEntries::new(&self.session, self.bucket, &self.read.table.schema);
         let mut page = self.index_page(index, range.clone());
         let mut pages = Pages::new(&entries.bucket, entry_partition(index, partition), range, reverse, self.limit());
@@ -139,8 +160,18 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
         {
             let listed = Vec::from_iter(listed.into_iter().map(|entry| (entry.key, entry.got.version.unwrap_or(0))));
             self.fill(&mut page, &entries, &listed).await?;
+            if !page.is_full()
+                && let Some(entry) = pages.overdue_at()
+                && let Some(reached) = last_key::of_entry(&self.read.table.schema, index, partition, entry)
+            {
+                page.pass(entry);
+                page.cut();
+                self.take_page(page);
+                return Ok(Some(reached));
+            }
         }
-        self.take_page(page)
+        self.take_page(page);
+        Ok(None)
     }
 
     fn index_page(&self, index: &'a Index, keys: KeyRange) -> IndexPage<'a> {
@@ -156,7 +187,7 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
     ) -> Result<(), RequestError> {
         let mut stale = Stale::default();
         for some in listed.chunks(ITEMS_AT_ONCE) {
-            entries.resolve(some, &mut stale, |item| self.session.held.add(page.add(item))).await?;
+            entries.resolve(some, &mut stale, |item| page.add(item).map(|len| self.session.held.add(len))).await?;
             if let Some((last, _)) = some.last() {
                 page.pass(last);
             }
@@ -169,13 +200,12 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
         Ok(())
     }
 
-    fn take_page(&mut self, page: IndexPage<'_>) -> Result<(), RequestError> {
+    fn take_page(&mut self, page: IndexPage<'_>) {
         for stored in page.into_items() {
-            if (self.take)(decoded(&stored)?) == Wants::NoMore {
+            if (self.take)(&stored) == Wants::NoMore {
                 break;
             }
         }
-        Ok(())
     }
 
     /// A local index stores nothing: its query sorts the items of the partition key.
@@ -196,7 +226,8 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
                     continue;
                 };
                 collection_len += key.len() + stored.value.len();
-                if let Some(entry) = entry_key(index, &key, &decoded(&stored.value)?)
+                if let Some(entry) =
+                    entry_key(index, &key, &outline_of(&self.read.table.schema, &stored.value)?.attributes)
                     && range.contains(sort_part(&entry))
                 {
                     self.session.held.add(entry.len() + stored.value.len());
@@ -211,7 +242,7 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
             }
         }
         while let Some((_, value)) = if reverse { sorted.pop_last() } else { sorted.pop_first() } {
-            if (self.take)(decoded(&value)?) == Wants::NoMore {
+            if (self.take)(&value) == Wants::NoMore {
                 break;
             }
         }
@@ -246,7 +277,10 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
                 None => self.take_items(&page.keys).await? == Wants::NoMore,
             };
             if is_full || page.next.is_empty() {
-                return index_page.map_or(Ok(()), |index_page| self.take_page(index_page));
+                if let Some(index_page) = index_page {
+                    self.take_page(index_page);
+                }
+                return Ok(());
             }
             scan.cursor = page.next;
             scan.limit = grown(scan.limit);
@@ -256,10 +290,15 @@ impl<'a, F: FnMut(Item) -> Wants> Reader<'a, F> {
     async fn take_items(&mut self, keys: &[Bytes]) -> Result<Wants, RequestError> {
         for keys in keys.chunks(ITEMS_AT_ONCE) {
             for got in self.session.as_node().get_all(&self.bucket.name, keys.to_vec()).await? {
-                if let Some(item) = item_of(&got)?
-                    && self.read.index.is_none_or(|local| has_key(&item, &local.key))
-                    && (self.take)(item) == Wants::NoMore
+                let Some(stored) = got.values.first() else {
+                    continue;
+                };
+                if let Some(local) = self.read.index
+                    && !has_key(&outline_of(&self.read.table.schema, &stored.value)?.attributes, &local.key)
                 {
+                    continue;
+                }
+                if (self.take)(&stored.value) == Wants::NoMore {
                     return Ok(Wants::NoMore);
                 }
             }

@@ -114,7 +114,7 @@ impl Store for ClusterStore<'_> {
         Ok(snapshot.items.into_iter().map(stored).collect())
     }
 
-    async fn read(&self, read: Read<'_>, take: impl FnMut(Item) -> Wants) -> Result<(), Error> {
+    async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error> {
         let gateway = self.session.gateway;
         let bucket = gateway.ring().bucket_of(BucketId(read.table.id)).cloned().ok_or_else(not_found)?;
         // The pages of the table itself count for its rate limit anyway.

@@ -22,7 +22,7 @@ use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
 
 use crate::errors::undecodable;
-use crate::index_entries::{Entry, IndexEntries, item_of};
+use crate::index_entries::{Entry, IndexEntries, decoded};
 use crate::invocation::Invocation;
 use crate::keys::item_key;
 use crate::retries;
@@ -194,7 +194,8 @@ async fn reasons(
             Some(outcome) => outcome,
             None => {
                 let got = session.as_node().get(&table.name, key_of(table, write.key())).await?;
-                write.apply(item_of(&got)?.as_ref(), &table.schema).1
+                let item = got.values.first().map(|stored| decoded(&stored.value)).transpose()?;
+                write.apply(item.as_ref(), &table.schema).1
             }
         });
     }

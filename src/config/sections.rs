@@ -251,6 +251,14 @@ pub struct RepairSection {
     #[doc(hidden)]
     #[serde(skip, default = "key_log_records_min")]
     pub key_log_records_min: u32,
+    /// The consecutive tombstones from which a query makes a dead range. Not a setting: only tests lower it.
+    #[doc(hidden)]
+    #[serde(skip, default = "dead_run_min")]
+    pub dead_run_min: usize,
+}
+
+fn dead_run_min() -> usize {
+    crate::message::query::DEAD_RUN_MIN
 }
 
 /// Eight records for each Merkle leaf. A smaller leaf costs no more to read than the key log does.

@@ -122,6 +122,7 @@ impl HintScan {
             bytes_max: HINT_SCAN_BYTES_MAX,
             is_reversed: false,
             selection: None,
+            skipped: Vec::new(),
         }
     }
 

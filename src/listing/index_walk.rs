@@ -43,6 +43,7 @@ impl IndexWalk {
             bytes_max: RANGE_BYTES_MAX,
             is_reversed: self.scan.reverse,
             selection: None,
+            skipped: Vec::new(),
         })
     }
 

@@ -85,6 +85,7 @@ impl LeafLoad {
             bytes_max: LEAF_LOAD_BYTES_MAX,
             is_reversed: false,
             selection: None,
+            skipped: Vec::new(),
         }
     }
 

@@ -6,7 +6,12 @@ use serde::{Deserialize, Serialize};
 use crate::gc::SliceClock;
 use crate::key::BucketId;
 use crate::layout::View;
-use crate::register::{RecoveryState, Stage};
+use crate::register::{Ballot, RecoveryState, Stage};
+use crate::store::KeyRange;
+use crate::version::RecordHeader;
+
+/// The consecutive tombstones from which a query tells the owners of a dead range. Fewer cost less than that request.
+pub const DEAD_RUN_MIN: usize = 16;
 
 /// Reads a range of the keys of one partition key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +28,18 @@ pub struct ReplicaQuery {
     pub limit: u32,
     /// Whether the reply has all records, and not only the tombstones.
     pub wants_values: bool,
+    /// `None` before cluster version 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub dead_ranges: Option<DeadRangeUse>,
+}
+
+/// What an owner does about its dead ranges (TRANSACTIONS.md, "Dead ranges").
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeadRangeUse {
+    /// The reply names them, and lacks their tombstones.
+    Skip,
+    /// The reply names them, and has their tombstones too.
+    Report,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +54,9 @@ pub struct ReplicaQueried {
     pub entries: Vec<QueryEntry>,
     /// Whether the range has no further keys.
     pub is_whole: bool,
+    /// The first dead ranges, in ascending order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only as the last field.
+    pub dead: Vec<KeyRange>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +67,25 @@ pub struct QueryEntry {
     pub state: Option<u64>,
     /// Empty if the record is not wanted, or is corrupt.
     pub record: Bytes,
+}
+
+/// What identifies a record in a query: the ballot of a register, or else half of the digest.
+pub fn state_of(record: &Bytes, is_linearizable: bool) -> Option<u64> {
+    if is_linearizable {
+        return Some(Ballot::of(record).0);
+    }
+    Some(u128::from_be_bytes(RecordHeader::of(record)?.digest.0) as u64)
+}
+
+/// Tells an owner of tombstones that a query has found on a quorum, so that later queries can skip them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TombstonesConfirm {
+    pub bucket: BucketId,
+    /// The range, within one partition key, in which the owner looks for dead ranges.
+    pub from: Bytes,
+    pub until: Bytes,
+    /// Each key with the [state](state_of) of its tombstone.
+    pub tombstones: Vec<(Bytes, u64)>,
 }
 
 cartwheel_wire::extensible!(Refused: ReplicaQuery, ReplicaQueried);

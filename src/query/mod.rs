@@ -3,6 +3,7 @@
 //! ```text
 //!   QueryPage ── ReplicaQuery ──► a quorum of the owners: keys with their ballots or digests; one owner adds the records
 //!             ── Get ───────────► each key on which the quorum does not agree
+//!             ── TombstonesConfirm ► all owners: long runs of tombstones, which later queries skip
 //! ```
 
 mod item;
@@ -11,7 +12,8 @@ mod prefix_scan;
 mod round;
 #[cfg(test)]
 mod tests;
+mod tombstone_runs;
 
 pub use page::QueryPage;
 pub use prefix_scan::PrefixScan;
-pub use round::{Found, QueryRound};
+pub use round::{Found, QueryRound, Reading, RoundEnd};

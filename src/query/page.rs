@@ -1,22 +1,29 @@
 //! One page of a query, which takes as many rounds as it needs to be full.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::round::QueryRound;
+use super::round::{Found, QueryRound, Reading, RoundEnd};
+use super::tombstone_runs::TombstoneRuns;
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::SORT_KEY_SEPARATOR;
 use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::listing::{CursorError, after_prefix};
-use crate::message::client::{Got, Queried, QueriedItem, Query, RequestError};
-use crate::message::query::ReplicaQuery;
+use crate::message::client::{ErrorKind, Got, Queried, QueriedItem, Query, RequestError};
+use crate::message::hello::VERSION_OF_1_2;
+use crate::message::query::{DeadRangeUse, ReplicaQuery, TombstonesConfirm};
 use crate::node::NodeId;
 use crate::register::Stage;
 use crate::ring::Ring;
 use crate::store::successor;
 use crate::version::Attributes;
+
+/// The most gets at a time for keys that may have expired, beyond those that the page has room for.
+const SPARE_GETS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub struct QueryPage {
@@ -28,10 +35,24 @@ pub struct QueryPage {
     items: Vec<QueriedItem>,
     bytes: usize,
     rounds: u32,
+    accepts_progress: bool,
+    /// The keys of the last round that the page has not taken yet, and the end of that round.
+    pending: VecDeque<(Bytes, Reading)>,
+    round_end: Option<RoundEnd>,
+    /// The last key that the page has taken, and the number of such keys without a value.
+    last_key: Bytes,
+    absent: usize,
+    /// The gets that have found no value.
+    empty_gets: usize,
+    /// For the next round.
+    dead_ranges: DeadRangeUse,
+    dead_run_min: usize,
+    runs: TombstoneRuns,
 }
 
 impl QueryPage {
-    pub fn begin(ring: &Ring, query: Query) -> Result<Self, RequestError> {
+    /// The owners are told of each run of `dead_run_min` or more tombstones.
+    pub fn begin(ring: &Ring, query: Query, dead_run_min: usize) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&query.bucket)?);
         if !bucket.partitioned {
@@ -51,22 +72,36 @@ impl QueryPage {
         if !query.end.is_empty() {
             until = until.min(key(&query.end));
         }
-        let mut page = Self {
+        let mut from = key(&query.prefix).max(key(&query.start));
+        if !query.cursor.is_empty() {
+            if !(from <= query.cursor && query.cursor < until) {
+                return Err(CursorError::Damaged.into());
+            }
+            if query.reverse {
+                until = query.cursor;
+            } else {
+                from = successor(&query.cursor);
+            }
+        }
+        let edge = if query.reverse { until.clone() } else { from.clone() };
+        Ok(Self {
             bucket,
-            range: (key(&query.prefix).max(key(&query.start)), until),
+            range: (from, until),
             reverse: query.reverse,
             limit: query.limit.clamp(1, LIST_LIMIT_MAX) as usize,
             items: Vec::new(),
             bytes: 0,
             rounds: 0,
-        };
-        if !query.cursor.is_empty() {
-            if !(page.range.0 <= query.cursor && query.cursor < page.range.1) {
-                return Err(CursorError::Damaged.into());
-            }
-            page.pass(&query.cursor);
-        }
-        Ok(page)
+            accepts_progress: query.accepts_progress,
+            pending: VecDeque::new(),
+            round_end: None,
+            last_key: Bytes::new(),
+            absent: 0,
+            empty_gets: 0,
+            dead_ranges: DeadRangeUse::Skip,
+            dead_run_min,
+            runs: TombstoneRuns::new(edge, query.reverse, dead_run_min),
+        })
     }
 
     pub fn bucket(&self) -> &Arc<Bucket> {
@@ -86,6 +121,8 @@ impl QueryPage {
         // Tombstones leave a round short, and there may be many: quadruple the limit with each round, up to 1024 times.
         let limit = (self.limit - self.items.len()).saturating_mul(1 << (2 * self.rounds).min(10));
         self.rounds += 1;
+        // Even one tombstone that only some owners skip would cost each query a second round.
+        self.runs.set_run_min(if self.dead_ranges == DeadRangeUse::Report { 1 } else { self.dead_run_min });
         let request = ReplicaQuery {
             bucket: bucket.id,
             stage: Stage::of(ring.layout().view()),
@@ -94,18 +131,68 @@ impl QueryPage {
             reverse: self.reverse,
             limit: limit.min(LIST_LIMIT_MAX as usize) as u32,
             wants_values: false,
+            dead_ranges: (ring.active_version() >= VERSION_OF_1_2).then_some(self.dead_ranges),
         };
         Ok(Some(QueryRound::new(ring, bucket, node, request)))
     }
 
-    pub fn room(&self) -> usize {
-        if self.is_full() { 0 } else { self.limit - self.items.len() }
+    /// Takes the keys of a round, as far as they need no get.
+    pub fn add_round(&mut self, Found { keys, end }: Found) {
+        (self.pending, self.round_end) = (keys.into(), Some(end));
+        self.take_pending();
     }
 
-    /// Adds the next key of the range. The page must have room.
-    pub fn add(&mut self, key: Bytes, got: Got) {
+    /// The keys to get next; none once the round has ended, or the page is full.
+    pub fn gets(&self) -> Vec<Bytes> {
+        if self.is_full() {
+            return Vec::new();
+        }
+        // Many keys may have expired, so each get that has found no value allows three more.
+        let wanted = self.limit - self.items.len() + SPARE_GETS_MAX.min(3 * self.empty_gets);
+        let candidates = self.pending.iter().filter(|(_, reading)| !matches!(reading, Reading::Tombstone(_)));
+        let unknown = candidates.take(wanted).filter(|(_, reading)| matches!(reading, Reading::NeedsGet));
+        unknown.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Takes the replies to the last [`Self::gets`], in their order.
+    pub fn add_gets(&mut self, replies: Vec<Got>) {
+        let unknown = self.pending.iter_mut().filter(|(_, reading)| matches!(reading, Reading::NeedsGet));
+        for ((_, reading), got) in unknown.zip(replies) {
+            self.empty_gets += usize::from(got.values.is_empty());
+            *reading = Reading::Known(got);
+        }
+        self.take_pending();
+    }
+
+    fn take_pending(&mut self) {
+        while !self.is_full()
+            && let Some((key, reading)) = self.pending.pop_front()
+        {
+            self.last_key = match reading {
+                Reading::NeedsGet => return self.pending.push_front((key, reading)),
+                Reading::Tombstone(state) => {
+                    self.absent += 1;
+                    self.runs.add(key.clone(), state);
+                    key
+                }
+                Reading::Known(got) => {
+                    self.runs.interrupt(&key);
+                    self.add(key.clone(), got);
+                    key
+                }
+            };
+        }
+        if self.pending.is_empty()
+            && let Some(end) = self.round_end.take()
+        {
+            self.end_round(end);
+        }
+    }
+
+    fn add(&mut self, key: Bytes, got: Got) {
         if got.values.is_empty() {
-            return self.pass(&key);
+            self.absent += 1;
+            return;
         }
         self.bytes += key.len();
         for sibling in &got.values {
@@ -114,12 +201,46 @@ impl QueryPage {
         self.items.push(QueriedItem { key, got });
     }
 
-    /// Ends a round whose keys were all added. `reached` is the last key that it has covered; `None` for the whole range.
-    pub fn end_round(&mut self, reached: Option<&Bytes>) {
-        match reached {
-            Some(key) => self.pass(key),
-            None => self.range.0 = self.range.1.clone(),
+    fn end_round(&mut self, end: RoundEnd) {
+        self.dead_ranges = DeadRangeUse::Skip;
+        match end {
+            RoundEnd::Whole => self.range.0 = self.range.1.clone(),
+            RoundEnd::After(key) => self.pass(&key),
+            RoundEnd::BeforeUnconfirmed(key) => {
+                self.dead_ranges = DeadRangeUse::Report;
+                if self.reverse {
+                    self.range.1 = successor(&key);
+                } else {
+                    self.range.0 = key;
+                }
+            }
         }
+    }
+
+    /// The request that tells the owners of the tombstones that were confirmed since the last call, if they are many.
+    pub fn take_confirmed(&mut self, ring: &Ring) -> Option<TombstonesConfirm> {
+        let request = self.runs.take(self.bucket.id)?;
+        (ring.active_version() >= VERSION_OF_1_2).then_some(request)
+    }
+
+    /// Whether to finish the page short, after `elapsed` of the time `wait` that the client waits. Fails once a page that
+    /// must be full has no time left. A page that has met no key without a value always goes on.
+    pub fn is_out_of_time(&self, elapsed: Duration, wait: Duration) -> Result<bool, RequestError> {
+        if self.absent == 0 || self.is_full() || self.is_last() {
+            return Ok(false);
+        }
+        if self.accepts_progress {
+            return Ok(elapsed >= wait / 2);
+        }
+        if elapsed < wait - wait / 8 {
+            return Ok(false);
+        }
+        let (absent, ms) = (self.absent, elapsed.as_millis());
+        let message = format!(
+            "the query has passed {absent} deleted or expired keys in {ms} ms, and its page is not full yet: \
+             retry it, give it a longer timeout, or let it start at a later key"
+        );
+        Err(RequestError::Other { kind: ErrorKind::Retry, message })
     }
 
     /// Shrinks the remaining range to the keys beyond `key`, in the direction of the query.
@@ -140,10 +261,8 @@ impl QueryPage {
     }
 
     pub fn finish(self) -> Queried {
-        let next = match self.items.last() {
-            Some(last) if !self.is_last() => last.key.clone(),
-            _ => Bytes::new(),
-        };
-        Queried { items: self.items, next }
+        let is_progress = self.accepts_progress && !self.is_full() && !self.is_last();
+        let next = if self.is_last() { Bytes::new() } else { self.last_key };
+        Queried { items: self.items, next, is_progress }
     }
 }

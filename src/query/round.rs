@@ -11,12 +11,12 @@ use crate::failure::Ranking;
 use crate::layout::View;
 use crate::listing::ListingQuorum;
 use crate::message::client::{Got, RequestError};
-use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
+use crate::message::query::{DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, state_of};
 use crate::node::NodeId;
 use crate::register::{RecoveryState, Voters};
 use crate::ring::Ring;
 use crate::time::WallTime;
-use crate::version::{ContextSecret, Record};
+use crate::version::{ContextSecret, Record, RecordHeader};
 
 #[derive(Debug)]
 pub struct QueryRound {
@@ -51,10 +51,29 @@ impl Quorum {
 /// The keys of a round, in the order of the query.
 #[derive(Debug)]
 pub struct Found {
-    /// Each key that has a record, with what a get would return; `None` if the key needs a get.
-    pub keys: Vec<(Bytes, Option<Got>)>,
-    /// The last key that all replies cover; `None` if they cover the whole range.
-    pub reached: Option<Bytes>,
+    /// Each key that has a record.
+    pub keys: Vec<(Bytes, Reading)>,
+    pub end: RoundEnd,
+}
+
+/// What the replies say of a key.
+#[derive(Debug)]
+pub enum Reading {
+    /// What a get would return.
+    Known(Got),
+    /// A confirmed tombstone with this state.
+    Tombstone(u64),
+    NeedsGet,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RoundEnd {
+    /// The replies cover the whole range.
+    Whole,
+    /// The last key that all replies cover.
+    After(Bytes),
+    /// The round ends before this key: one owner has sent its tombstone, and another has skipped the key.
+    BeforeUnconfirmed(Bytes),
 }
 
 impl QueryRound {
@@ -82,6 +101,12 @@ impl QueryRound {
             replies: Vec::new(),
             is_opposed: false,
         }
+    }
+
+    /// The owners to tell of confirmed tombstones: those that have replied, and the other healthy ones.
+    pub fn owners_to_tell(&self, ranking: &Ranking) -> Vec<NodeId> {
+        let others = self.unasked.iter().chain(&self.in_flight).filter(|owner| ranking.is_healthy(**owner));
+        self.replies.iter().map(|(owner, _)| owner).chain(others).copied().collect()
     }
 
     /// The requests to send now: as many as a quorum needs, healthy owners first, or all that are left if the round is late.
@@ -180,26 +205,69 @@ impl QueryRound {
                 let has_key = rest.first().is_some_and(|entry| entry.key == key);
                 entries.push(if has_key { rest.split_off_first() } else { None });
             }
-            keys.push((key.clone(), self.got(key, &entries, now, secret)));
+            let Some(reading) = self.reading(key, &entries, now, secret) else {
+                return Found { keys, end: RoundEnd::BeforeUnconfirmed(key.clone()) };
+            };
+            keys.push((key.clone(), reading));
         }
-        Found { keys, reached }
+        Found { keys, end: reached.map_or(RoundEnd::Whole, RoundEnd::After) }
     }
 
-    /// The result for a key, if all replies agree. `entries` has the key's entry in each reply.
-    fn got(&self, key: &Bytes, entries: &[Option<&QueryEntry>], now: WallTime, secret: &ContextSecret) -> Option<Got> {
-        let full = entries.iter().flatten().find(|entry| !entry.record.is_empty())?;
-        let mut agree = true;
+    /// `entries` has the key's entry in each reply. `None` if only a round that skips nothing can confirm a tombstone.
+    fn reading(
+        &self,
+        key: &Bytes,
+        entries: &[Option<&QueryEntry>],
+        now: WallTime,
+        secret: &ContextSecret,
+    ) -> Option<Reading> {
+        let Some(full) = entries.iter().flatten().find(|entry| !entry.record.is_empty()) else {
+            return Some(Reading::NeedsGet);
+        };
+        let tombstone = tombstone_in(&full.record);
+        let state = state_of(&full.record, self.bucket.is_linearizable());
+        let skips = self.request.dead_ranges == Some(DeadRangeUse::Skip);
+        // Whether all replies have the same vote; the same record or none; and whether one has the record as confirmed.
+        let (mut agree, mut have_no_other, mut is_confirmed) = (true, true, false);
         for ((_, reply), entry) in self.replies.iter().zip(entries) {
-            agree &= match entry {
-                _ if reply.recovery_state == RecoveryState::Lost => true,
-                Some(entry) => entry.state.is_some() && entry.state == full.state,
+            match (entry, &tombstone) {
+                _ if reply.recovery_state == RecoveryState::Lost => {}
+                (Some(entry), None) => agree &= entry.state.is_some() && entry.state == full.state,
+                (None, None) => agree = false,
+                (Some(entry), Some(_)) => {
+                    agree &= entry.state.is_some() && entry.state == full.state;
+                    have_no_other &=
+                        !entry.record.is_empty() && state_of(&entry.record, self.bucket.is_linearizable()) == state;
+                    is_confirmed |= !skips && entry.state.is_some() && is_dead_in(reply, key);
+                }
+                (None, Some(_)) if skips && is_dead_in(reply, key) => {
+                    if !failpoints::is_planted(PlantedBug::TrustAnotherOwnersDeadRange) {
+                        return None;
+                    }
+                }
                 // This owner has purged the tombstone. A get would write it again, and so keep it for ever.
-                None => Record::decode(&full.record).is_ok_and(|own| own.is_purgeable(|dot| reply.clock.covers(dot))),
-            };
+                (None, Some(tombstone)) => agree &= tombstone.is_purgeable(|dot| reply.clock.covers(dot)),
+            }
         }
-        if !agree && !failpoints::is_planted(PlantedBug::QueryOneOwner) {
-            return None;
+        if !(agree || is_confirmed && have_no_other || failpoints::is_planted(PlantedBug::QueryOneOwner)) {
+            return Some(Reading::NeedsGet);
         }
-        got_of(&self.bucket, key, &full.record, now, secret)
+        if let (Some(_), Some(state)) = (tombstone, state) {
+            return Some(Reading::Tombstone(state));
+        }
+        Some(got_of(&self.bucket, key, &full.record, now, secret).map_or(Reading::NeedsGet, Reading::Known))
     }
+}
+
+/// The decoded record, if it has neither a value nor an intent.
+fn tombstone_in(record: &Bytes) -> Option<Record> {
+    if RecordHeader::of(record)?.live_len.is_some() {
+        return None;
+    }
+    Record::decode(record).ok().filter(Record::is_tombstone)
+}
+
+fn is_dead_in(reply: &ReplicaQueried, key: &Bytes) -> bool {
+    let next = reply.dead.partition_point(|(_, until)| until <= key);
+    reply.dead.get(next).is_some_and(|(from, _)| from <= key)
 }

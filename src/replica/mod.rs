@@ -19,6 +19,7 @@ mod cache;
 mod command;
 mod condition;
 mod data_types;
+mod dead_ranges;
 mod disk_space;
 mod finished;
 mod found;
@@ -45,7 +46,7 @@ pub use command::{
     WriteResult,
 };
 pub use machine::Replica;
-pub use queries::OwnerQuery;
+pub use queries::{DeadRangeCheck, OwnerQuery};
 pub use reply::Summary;
 pub use reply::{RecordReply, ReplicaError};
 pub(crate) use shown_siblings::{ShownSiblings, siblings_of};

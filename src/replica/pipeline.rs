@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use super::cache::RecordCache;
 use super::command::{Action, Command, Effect, ReplicaReply};
+use super::dead_ranges::DeadRanges;
 use super::found::Found;
 use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
@@ -27,7 +28,7 @@ use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::register::Promises;
-use crate::store::{Batch, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
+use crate::store::{Batch, Durability, Family, KeyRange, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
 use crate::version::{Origin, RecordHeader};
 
@@ -50,6 +51,7 @@ pub(super) struct Pipeline<A> {
     pub(super) clocks: Clocks,
     pub(super) promises: Promises,
     pub(super) feed: LogWriter,
+    pub(super) dead: DeadRanges,
     pub(super) indexes_tombstones: bool,
     /// The last batch with a raised promise.
     promised_in: Option<Ticket>,
@@ -92,6 +94,7 @@ impl<A: Clone> Pipeline<A> {
             clocks: Clocks::default(),
             promises: Promises::default(),
             feed: LogWriter::default(),
+            dead: DeadRanges::default(),
             indexes_tombstones: false,
             promised_in: None,
             open: None,
@@ -414,6 +417,8 @@ impl<A: Clone> Pipeline<A> {
         self.unwritten_bytes -= batch.bytes;
         self.feed.committed(ticket);
         self.clocks.committed(batch.clocks, batch.is_synced);
+        // Before any reply: a query must not skip an acknowledged write.
+        self.update_dead_ranges(&batch);
         for key in &batch.keys {
             self.overlay.written(key, ticket);
         }
@@ -424,6 +429,21 @@ impl<A: Clone> Pipeline<A> {
         let replies = batch.replies.into_iter();
         effects.extend(replies.map(|(requester, operation, reply)| Effect::Reply { requester, operation, reply }));
         batch.keys
+    }
+
+    fn update_dead_ranges(&mut self, batch: &Committing<A>) {
+        if self.dead.is_empty() {
+            return;
+        }
+        if let Some(range) = &batch.bulk_range {
+            self.dead.forget(range);
+        }
+        for key in &batch.keys {
+            // A range stays dead when its tombstones are purged.
+            if key.bucket().is_partitioned() && self.overlay.get(key).is_none_or(|newest| newest.record.is_some()) {
+                self.dead.written(key.as_bytes());
+            }
+        }
     }
 
     /// Drops all queued records, since the store has failed: no queued record was or will be acknowledged.
@@ -449,6 +469,8 @@ fn acknowledges_early(durability: Durability) -> bool {
 #[derive(Debug)]
 pub(super) struct Committing<A> {
     pub(super) keys: Vec<StoredKey>,
+    /// The stored keys among which the batch ingests a table, or drops a slice.
+    pub(super) bulk_range: Option<KeyRange>,
     pub(super) clocks: ClockChange,
     pub(super) is_synced: bool,
     pub(super) bytes: usize,
@@ -457,6 +479,13 @@ pub(super) struct Committing<A> {
 
 impl<A> Default for Committing<A> {
     fn default() -> Self {
-        Self { keys: Vec::new(), clocks: ClockChange::default(), is_synced: false, bytes: 0, replies: Vec::new() }
+        Self {
+            keys: Vec::new(),
+            bulk_range: None,
+            clocks: ClockChange::default(),
+            is_synced: false,
+            bytes: 0,
+            replies: Vec::new(),
+        }
     }
 }

@@ -12,11 +12,13 @@ use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::SliceClock;
 use crate::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
-use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
+use crate::message::query::{
+    DEAD_RUN_MIN, DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
+};
 use crate::node::NodeId;
 use crate::register::{Ballot, RecoveryState};
 use crate::ring::Ring;
-use crate::store::{Range, RangeRead, SliceId, StoredKey};
+use crate::store::{KeyRange, Range, RangeRead, SliceId, StoredKey, successor};
 use crate::version::{Origin, Record, RecordHeader};
 
 /// The state of a slice before a range read.
@@ -25,33 +27,67 @@ pub struct QueryTerms {
     origin: Origin,
     recovery_state: RecoveryState,
     clock: SliceClock,
+    /// The dead ranges that the read skips, as stored keys.
+    skipped: Vec<KeyRange>,
 }
 
 /// One owner's read for a query.
 #[derive(Clone, Debug)]
 pub struct OwnerQuery {
     request: ReplicaQuery,
-    /// The stored form of the least key.
-    first: StoredKey,
+    slice: SliceId,
+    /// The request's range, as stored keys.
+    stored: KeyRange,
     is_linearizable: bool,
 }
 
 impl OwnerQuery {
     pub fn new(ring: &Ring, bucket: &Arc<Bucket>, request: ReplicaQuery) -> Self {
         let first = ring.target(bucket, &request.from).stored;
-        Self { request, first, is_linearizable: bucket.is_linearizable() }
+        let until = stored_beside(&first, &request.until).max(first.as_bytes().clone());
+        let stored = (first.as_bytes().clone(), until);
+        Self { request, slice: first.slice(), stored, is_linearizable: bucket.is_linearizable() }
     }
 
     pub fn slice(&self) -> SliceId {
-        self.first.slice()
+        self.slice
     }
 
-    pub fn range(&self) -> Range {
-        let from = self.first.as_bytes().clone();
-        let until = StoredKey::new(self.slice(), self.first.hash(), self.request.bucket, &self.request.until);
-        let until = until.as_bytes().clone().max(from.clone());
-        let limit = self.request.limit.clamp(1, LIST_LIMIT_MAX) as usize;
-        Range { is_reversed: self.request.reverse, ..Range::of_records(from, until, limit, QUERY_PAGE_BYTES) }
+    pub fn range(&self, terms: &QueryTerms) -> Range {
+        // The tombstones that are too few to be confirmed yet follow a dead range, and must not cost another round.
+        let limit = self.limit() + if terms.skipped.is_empty() { 0 } else { DEAD_RUN_MIN };
+        let (from, until) = self.stored.clone();
+        Range {
+            is_reversed: self.request.reverse,
+            skipped: terms.skipped.clone(),
+            ..Range::of_records(from, until, limit, QUERY_PAGE_BYTES)
+        }
+    }
+
+    fn limit(&self) -> usize {
+        self.request.limit.clamp(1, LIST_LIMIT_MAX) as usize
+    }
+}
+
+/// One owner's read of a range whose tombstones a query has confirmed.
+#[derive(Debug)]
+pub struct DeadRangeCheck {
+    id: u64,
+    /// The stored keys of the confirmed tombstones in ascending order, and the state of each.
+    keys: Vec<Bytes>,
+    states: Vec<u64>,
+    is_linearizable: bool,
+    pub range: Range,
+}
+
+impl DeadRangeCheck {
+    /// Whether a stored record is one of the confirmed tombstones. A later tombstone of the same key is not.
+    fn confirms(&self, key: &Bytes, record: &Bytes) -> bool {
+        let Ok(at) = self.keys.binary_search(key) else {
+            return false;
+        };
+        Record::decode(record).is_ok_and(|record| record.is_tombstone())
+            && state_of(record, self.is_linearizable) == Some(self.states[at])
     }
 }
 
@@ -59,7 +95,14 @@ impl<A: Clone> Replica<A> {
     /// The slice's state before the range read; `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
         let recovery_state = self.recovery_state_for((ring, node), query)?;
-        Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()) })
+        let skips = query.request.dead_ranges == Some(DeadRangeUse::Skip);
+        let skipped = if skips { self.dead_ranges_of(query) } else { Vec::new() };
+        Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()), skipped })
+    }
+
+    /// The first dead ranges of a query. A record lies between two, unless it was purged, so a read meets no more.
+    fn dead_ranges_of(&self, query: &OwnerQuery) -> Vec<KeyRange> {
+        self.pipeline.dead.within(&query.stored, query.request.reverse, query.limit() + DEAD_RUN_MIN + 1)
     }
 
     fn recovery_state_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<RecoveryState> {
@@ -87,8 +130,12 @@ impl<A: Clone> Replica<A> {
         if terms.origin.nonce() != self.origin().nonce() {
             return None;
         }
-        let mut entries = Vec::with_capacity(read.entries.len());
+        let (mut entries, mut values, mut is_whole) = (Vec::with_capacity(read.entries.len()), 0, read.whole);
         for (key, record) in read.entries {
+            if values == query.limit() {
+                is_whole = false;
+                break;
+            }
             let key = StoredKey::parse(key).ok()?;
             let header = Record::check(&record).ok().and(RecordHeader::of(&record));
             let Some(header) = header else {
@@ -99,18 +146,20 @@ impl<A: Clone> Replica<A> {
             if is_tombstone && read.whole && failpoints::is_planted(PlantedBug::QueryWithoutTombstones) {
                 continue;
             }
-            let state = if self.pipeline.queued(&key).is_some() {
-                // The state is unknown: the key has an uncommitted change, and the store shows records before their
-                // sync.
-                None
-            } else if query.is_linearizable {
-                let ballot = Ballot::of(&record);
-                self.counts_as_vote(query.slice(), ballot, Record::is_vote(&record)).then_some(ballot.0)
-            } else {
-                Some(u128::from_be_bytes(header.digest.0) as u64)
-            };
+            values += usize::from(!is_tombstone);
+            // The store shows records before their sync, so the state of a key with an uncommitted change is unknown.
+            let counts = self.pipeline.queued(&key).is_none()
+                && (!query.is_linearizable
+                    || self.counts_as_vote(query.slice(), Ballot::of(&record), Record::is_vote(&record)));
+            let state = if counts { state_of(&record, query.is_linearizable) } else { None };
             let record = if query.request.wants_values || is_tombstone { record } else { Bytes::new() };
             entries.push(QueryEntry { key: key.key(), state, record });
+        }
+        // A range that is dead after the read has no tombstone that was written during the read.
+        let reports = query.request.dead_ranges == Some(DeadRangeUse::Report);
+        let mut dead = Vec::new();
+        for (from, until) in if reports { self.dead_ranges_of(query) } else { terms.skipped } {
+            dead.push((StoredKey::parse(from).ok()?.key(), StoredKey::parse(until).ok()?.key()));
         }
         Some(ReplicaQueried {
             view: ring.layout().view(),
@@ -122,7 +171,76 @@ impl<A: Clone> Replica<A> {
             },
             clock: terms.clock,
             entries,
-            is_whole: read.whole,
+            is_whole,
+            dead,
         })
+    }
+
+    /// Begins to check which parts of a range are dead. The caller reads the check's range, and then calls
+    /// [`Self::end_dead_range_check`]. `None` if the request has no tombstone within its range.
+    pub fn begin_dead_range_check(
+        &mut self,
+        ring: &Ring,
+        bucket: &Arc<Bucket>,
+        mut request: TombstonesConfirm,
+    ) -> Option<DeadRangeCheck> {
+        request.tombstones.retain(|(key, _)| request.from <= *key && *key < request.until);
+        request.tombstones.sort_unstable();
+        let first = ring.target(bucket, &request.from).stored;
+        let (keys, states): (Vec<_>, Vec<_>) =
+            request.tombstones.iter().map(|(key, state)| (stored_beside(&first, key), *state)).unzip();
+        let (mut from, mut until) = (first.as_bytes().clone(), stored_beside(&first, &request.until));
+        // The check reaches no further than the nearest dead ranges. Beyond them, an owner that seldom serves queries
+        // may have any number of tombstones that it has got too late for their confirmation.
+        let dead = &self.pipeline.dead;
+        if let Some((_, end)) = dead.within(&(from.clone(), keys.first()?.clone()), true, 1).pop() {
+            from = end;
+        }
+        if let Some((start, _)) = dead.within(&(successor(keys.last()?), until.clone()), false, 1).pop() {
+            until = start;
+        }
+        // The range may have the values of a whole page between its tombstones.
+        let limit = keys.len() + LIST_LIMIT_MAX as usize;
+        let range = Range {
+            skipped: dead.within(&(from.clone(), until.clone()), false, limit),
+            ..Range::of_records(from.clone(), until.clone(), limit, 2 * QUERY_PAGE_BYTES)
+        };
+        let id = self.pipeline.ticket().0;
+        self.pipeline.dead.begin_check(id, (from, until));
+        Some(DeadRangeCheck { id, keys, states, is_linearizable: bucket.is_linearizable(), range })
+    }
+
+    pub fn end_dead_range_check(&mut self, check: DeadRangeCheck, read: RangeRead) {
+        let until = match read.entries.last() {
+            Some((last, _)) if !read.whole => successor(last),
+            _ => check.range.until.clone(),
+        };
+        let others = read.entries.into_iter().filter(|(key, record)| !check.confirms(key, record));
+        self.pipeline.dead.end_check(check.id, &until, &check.keys, others.map(|(key, _)| key).collect());
+    }
+}
+
+/// The stored form of a key, or of a bound, of the same partition key as `known`.
+fn stored_beside(known: &StoredKey, key: &[u8]) -> Bytes {
+    StoredKey::new(known.slice(), known.hash(), known.bucket(), key).as_bytes().clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::version::Dot;
+
+    #[test]
+    fn a_check_confirms_only_the_tombstone_that_the_query_has_found() {
+        let [found, later] = [1, 2].map(|counter| {
+            let mut record = Record::new();
+            record.see(Dot { origin: Origin(1), counter });
+            record.encode()
+        });
+        let (keys, states) = (vec![Bytes::from("key")], Vec::from_iter(state_of(&found, false)));
+        let range = Range::of_records("a".into(), "z".into(), 9, 9);
+        let check = DeadRangeCheck { id: 1, keys, states, is_linearizable: false, range };
+        assert!(check.confirms(&"key".into(), &found));
+        assert!(!check.confirms(&"key".into(), &later) && !check.confirms(&"other".into(), &found));
     }
 }

@@ -35,7 +35,7 @@ pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, OLDEST_STORE_FORMAT, STORE_FORMAT};
-pub use range::{Range, RangeRead, ReadPriority, Selected, Selection, successor};
+pub use range::{KeyRange, Range, RangeRead, ReadPriority, Selected, Selection, successor};
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
 

@@ -5,6 +5,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::{Family, StoredKey};
 use crate::key::BucketId;
 
+/// A first key, and the key before which the range ends.
+pub type KeyRange = (Bytes, Bytes);
+
 /// A key range of a column family. A read of the range stops at the range's end, or at an entry or byte limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
@@ -21,6 +24,8 @@ pub struct Range {
     pub is_reversed: bool,
     /// The records to read of a forward range; `None` for all entries.
     pub selection: Option<Selection>,
+    /// The parts of a range of records that are left out, in ascending order, at no cost for what they hold.
+    pub skipped: Vec<KeyRange>,
 }
 
 /// The most entries that one read skips: some milliseconds of work.
@@ -97,7 +102,31 @@ pub struct RangeRead {
 impl Range {
     /// A forward range of records.
     pub fn of_records(from: Bytes, until: Bytes, entries_max: usize, bytes_max: usize) -> Self {
-        Self { family: Family::Objects, from, until, entries_max, bytes_max, is_reversed: false, selection: None }
+        Self {
+            family: Family::Objects,
+            from,
+            until,
+            entries_max,
+            bytes_max,
+            is_reversed: false,
+            selection: None,
+            skipped: Vec::new(),
+        }
+    }
+
+    /// The parts that are not skipped, in the order of the read.
+    pub fn parts(&self) -> Vec<(&[u8], &[u8])> {
+        let (mut parts, mut from) = (Vec::new(), &self.from[..]);
+        for (start, end) in &self.skipped {
+            parts.push((from, &start[..]));
+            from = end;
+        }
+        parts.push((from, &self.until[..]));
+        parts.retain(|(from, until)| from < until);
+        if self.is_reversed {
+            parts.reverse();
+        }
+        parts
     }
 
     /// Collects entries up to the range's limits. All store implementations use this function.
@@ -142,6 +171,7 @@ mod tests {
             bytes_max,
             is_reversed: false,
             selection: None,
+            skipped: Vec::new(),
         };
         let mut taken = 0;
         let entry = || Ok::<_, ()>((Bytes::from_static(b"key"), Bytes::from_static(b"a value")));
@@ -185,6 +215,7 @@ mod tests {
                 bytes_max: 9,
                 is_reversed: false,
                 selection: None,
+                skipped: Vec::new(),
             },
             [Ok((Bytes::new(), Bytes::new())), Err("a bad block")],
         );

@@ -85,7 +85,10 @@ impl Image {
                 }
                 selected => range.selection.is_none() || selected == Some(Selected::Take),
             };
-        let entries = self.scan(range.family, &range.from, &range.until).filter(is_taken).map(Ok::<_, Infallible>);
+        let mut parts = range.parts();
+        parts.sort_unstable();
+        let entries = parts.into_iter().flat_map(|(from, until)| self.scan(range.family, from, until));
+        let entries = entries.filter(is_taken).map(Ok::<_, Infallible>);
         let Ok(read) = if range.is_reversed { range.read(entries.rev()) } else { range.read(entries) };
         read
     }

@@ -14,6 +14,7 @@ mod corrupt_records;
 mod counters;
 mod cursors;
 mod damage;
+mod dead_ranges;
 mod digest_reads;
 mod dots;
 mod encodings;

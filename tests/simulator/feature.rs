@@ -106,6 +106,8 @@ pub enum Feature {
     TailLatency,
     /// Every slice has a key log, however few records it has.
     KeyLogs,
+    /// A query makes a dead range of every tombstone, however few there are.
+    DeadRanges,
     /// Operators delete a value, and request an erasure.
     Erasures,
     /// A kind of fault.
@@ -171,7 +173,10 @@ impl Feature {
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
-        drawn.chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs]).chain(ALONE).chain(faults.map(Fault))
+        drawn
+            .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges])
+            .chain(ALONE)
+            .chain(faults.map(Fault))
     }
 }
 
@@ -218,7 +223,9 @@ impl Features {
         }
         // Most runs with `Upgrade` keep their old nodes.
         let newest_chance = if own.has(Upgrade) { 30 } else { 90 };
-        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10), (KeyLogs, 70)] {
+        for (feature, chance) in
+            [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10), (KeyLogs, 70), (DeadRanges, 80)]
+        {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
             }

@@ -107,6 +107,7 @@ macro_rules! with_messages {
                 100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer 2;
                 101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer 2;
                 102 KeysPull => KeysPulled: Node Cold Map Read Peer 3;
+                103 TombstonesConfirm => (): Node Cold Map Read Peer 3;
             }
         }
     };

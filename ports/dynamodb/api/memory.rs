@@ -200,7 +200,7 @@ impl Store for MemoryStore {
         self.get(keys).await.into_iter().collect()
     }
 
-    async fn read(&self, read: Read<'_>, mut take: impl FnMut(Item) -> Wants) -> Result<(), Error> {
+    async fn read(&self, read: Read<'_>, mut take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error> {
         let primary = &read.table.schema.key;
         let key = read.index.map_or(primary, |index| &index.key);
         let order = |item: &Item| (position(item, key), position(item, primary));
@@ -215,10 +215,11 @@ impl Store for MemoryStore {
                 items.retain(|item| if is_reversed { order(item) < after } else { order(item) > after });
             }
             for item in items {
-                if take(item.clone()) == Wants::NoMore {
+                if take(&encode_item(item)) == Wants::NoMore {
                     break;
                 }
             }
+            None
         })
     }
 

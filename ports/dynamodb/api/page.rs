@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cartwheel_items::{
-    Invalid, Item, Json, Selector, SortCondition, Value, check_index_keys, check_primary_key, echo, is_key_attribute,
-    is_projected, item_size, segment_hash, segment_range,
+    Invalid, Item, Json, Outline, Selector, SortCondition, Value, check_index_keys, check_primary_key, decode_item,
+    echo, is_key_attribute, is_projected, item_size, segment_hash, segment_range,
 };
 use cartwheel_wire::table::{Index, IndexProjection, KeySchema};
 
@@ -190,11 +190,12 @@ impl<'a> Source<'a> {
         let Self { request, table, index, .. } = *self;
         let mut page = Page::default();
         let mut taken = Ok(());
-        let take = |item| {
-            taken = self.take(item, &mut page);
+        let take = |stored: &[u8]| {
+            taken = self.take(stored, &mut page);
             if taken.is_ok() && page.last_key.is_none() { Wants::More } else { Wants::NoMore }
         };
-        store.read(Read { table, index, range, after: request.after.as_ref(), limit: request.limit }, take).await?;
+        let reached =
+            store.read(Read { table, index, range, after: request.after.as_ref(), limit: request.limit }, take).await?;
         taken?;
 
         let rate = Rate::of_read(request.is_consistent);
@@ -207,7 +208,7 @@ impl<'a> Source<'a> {
         consumed.report_one(&mut reply);
         reply.put("Count", &page.count);
         reply.put("ScannedCount", &page.scanned);
-        reply.put_item("LastEvaluatedKey", page.last_key.as_ref());
+        reply.put_item("LastEvaluatedKey", page.last_key.or(reached).as_ref());
         if !matches!(request.select, Select::Count) {
             reply.put_array("Items", page.items);
         }
@@ -215,7 +216,36 @@ impl<'a> Source<'a> {
     }
 
     /// Counts an item, and adds it to the page if it passes the filter. Sets `last_key` once the page is full.
-    fn take(&self, mut item: Item, page: &mut Page) -> Result<(), Invalid> {
+    fn take(&self, stored: &[u8], page: &mut Page) -> Result<(), Invalid> {
+        if !self.take_verbatim(stored, page)? {
+            self.take_decoded(decode_item(stored)?, page)?;
+        }
+        if page.scanned >= self.request.limit || page.bytes >= MAX_PAGE_BYTES || page.work >= MAX_PAGE_WORK {
+            page.last_key = Some(Outline::of(stored, |name| self.is_key(name))?.attributes);
+        }
+        Ok(())
+    }
+
+    /// Takes an item without decoding it. Returns false if a filter, a projection or its stored form forbids that.
+    fn take_verbatim(&self, stored: &[u8], page: &mut Page) -> Result<bool, Invalid> {
+        let projects_all = self.index.is_none_or(|index| index.projection == IndexProjection::All);
+        if !projects_all || !self.request.filter.is_empty() || self.selector.is_some() {
+            return Ok(false);
+        }
+        let Outline { size, is_verbatim, .. } = Outline::of(stored, |_| false)?;
+        if is_verbatim {
+            page.entry_bytes += size;
+            page.bytes += size;
+            page.scanned += 1;
+            page.count += 1;
+            if !matches!(self.request.select, Select::Count) {
+                page.items.push_json(stored);
+            }
+        }
+        Ok(is_verbatim)
+    }
+
+    fn take_decoded(&self, mut item: Item, page: &mut Page) -> Result<(), Invalid> {
         let request = self.request;
         if !self.fetches {
             item.retain(|name, _| self.projects(name));
@@ -239,10 +269,6 @@ impl<'a> Source<'a> {
                 }
                 (_, None) => page.items.push_item(&item),
             }
-        }
-        if page.scanned >= request.limit || page.bytes >= MAX_PAGE_BYTES || page.work >= MAX_PAGE_WORK {
-            item.retain(|name, _| self.is_key(name));
-            page.last_key = Some(item);
         }
         Ok(())
     }

@@ -66,6 +66,11 @@ impl Array {
         write_item(next_part(&mut self.0, b'['), item);
     }
 
+    /// Adds an element that is JSON already.
+    pub fn push_json(&mut self, json: &[u8]) {
+        next_part(&mut self.0, b'[').extend_from_slice(json);
+    }
+
     pub fn push_object(&mut self, object: Object) {
         next_part(&mut self.0, b'[').extend(object.finish());
     }

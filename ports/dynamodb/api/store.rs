@@ -133,10 +133,13 @@ pub trait Store {
     /// Reads items as they all were at one instant.
     async fn get_snapshot(&self, keys: &[(&Table, &Item)]) -> Result<Vec<StoredItem>, Error>;
 
-    /// Passes the items of a range to `take` in order, until it wants no more or the range ends. `take` must want no more
+    /// Passes the encoded items of a range to `take` in order, until it wants no more or the range ends. `take` must want no more
     /// after the read's limit, or after [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES). The items of a global index may lack
     /// the attributes that the index doesn't project.
-    async fn read(&self, read: Read<'_>, take: impl FnMut(Item) -> Wants) -> Result<(), Error>;
+    ///
+    /// A query may also end for its time, behind very many deleted items. It then returns the key attributes after which
+    /// the next read begins.
+    async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error>;
 
     /// Applies writes to distinct items, each by itself.
     async fn write(&self, writes: &[(&Table, ItemWrite)]) -> Vec<Result<WriteOutcome, Error>>;

@@ -13,6 +13,7 @@ mod key_condition;
 pub mod legacy;
 mod number;
 mod outcome;
+mod outline;
 mod parser;
 mod path;
 mod projection;
@@ -37,6 +38,7 @@ pub use key::{
 pub use key_condition::{KeyConditions, SortCondition};
 pub use number::Number;
 pub use outcome::WriteOutcome;
+pub use outline::Outline;
 pub use parser::MAX_EXPRESSION_BYTES;
 pub use path::{Constants, Path};
 pub use projection::{Projection, Selector};

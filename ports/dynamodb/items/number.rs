@@ -125,6 +125,20 @@ impl Number {
         bytes.push(mask);
         bytes
     }
+
+    /// The inverse of [`Self::key_bytes`].
+    pub fn from_key_bytes(bytes: &[u8]) -> Option<Self> {
+        let [sign, point, pairs @ .., _] = bytes else {
+            return (bytes == [2]).then(Self::default);
+        };
+        let mask = if *sign == 1 { 0xff } else { 0 };
+        let mut coefficient = 0u128;
+        for pair in pairs {
+            coefficient = coefficient.checked_mul(100)?.checked_add((pair ^ mask).checked_sub(1)?.into())?;
+        }
+        let point = i64::from(point ^ mask) + 1 + MIN_MAGNITUDE;
+        Self::new(*sign == 1, coefficient, point - 2 * pairs.len() as i64).ok()
+    }
 }
 
 impl From<u64> for Number {

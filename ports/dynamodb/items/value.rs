@@ -72,6 +72,15 @@ impl Value {
         }
     }
 
+    /// The inverse of [`Self::key_bytes`].
+    pub fn from_key_bytes(key_type: KeyType, bytes: &[u8]) -> Option<Self> {
+        Some(match key_type {
+            KeyType::String => Self::String(str::from_utf8(bytes).ok()?.to_owned()),
+            KeyType::Number => Self::Number(Number::from_key_bytes(bytes)?),
+            KeyType::Binary => Self::Binary(bytes.to_vec()),
+        })
+    }
+
     /// The bytes that it adds to the size of an item, without its name.
     pub fn size(&self) -> usize {
         match self {

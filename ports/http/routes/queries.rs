@@ -65,8 +65,9 @@ async fn query(call: Call<'_>) -> Result<Response, Problem> {
         reverse: range.reverse,
         cursor: decoded(&BASE64_URL_SAFE_NO_PAD, range.cursor.as_bytes(), "the cursor")?,
         limit: range.limit.unwrap_or(LIMIT_DEFAULT),
+        accepts_progress: false,
     };
-    let Queried { items, next } = call.ask(&query).await?;
+    let Queried { items, next, .. } = call.ask(&query).await?;
     let items = Vec::from_iter(items.into_iter().map(|item| VersionedValues::new(&item.key, item.got)));
     let values_len = items.iter().map(VersionedValues::values_len).sum();
     let next = (!next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&next));

@@ -1,5 +1,6 @@
 //! Queries over three owners. The rules are those of TRANSACTIONS.md, "Queries".
 
+mod dead_ranges;
 mod owners;
 mod pages;
 mod rounds;

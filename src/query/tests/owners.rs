@@ -9,14 +9,18 @@ use crate::bucket::Bucket;
 use crate::failure::{Rank, Ranking};
 use crate::gc::SliceClock;
 use crate::key::BucketId;
-use crate::layout::{Layout, LayoutMember};
+use crate::layout::{Layout, LayoutMember, LayoutState};
 use crate::message::client::{Got, ItemAction, Queried, Query, RequestError, Sibling};
-use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
+use crate::message::hello::VERSION_OF_1_2;
+use crate::message::query::{
+    DEAD_RUN_MIN, DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
+};
 use crate::message::transaction::KeyAddress;
 use crate::node::NodeId;
 use crate::query::{Found, QueryPage, QueryRound};
-use crate::register::{Ballot, RecoveryState};
+use crate::register::RecoveryState;
 use crate::ring::Ring;
+use crate::store::KeyRange;
 use crate::transaction::tests::registers::{ORIGIN, Registers};
 use crate::version::{
     ConflictRule, ContextSecret, Dot, Extras, Record, RecordHeader, RequestId, Stamp, Value, Version,
@@ -43,7 +47,14 @@ pub(super) struct Owners {
     writes: u64,
     /// The keys that the queries have read by a get.
     pub(super) gets: Vec<Bytes>,
+    pub(super) batches_of_gets: usize,
     pub(super) rounds: usize,
+    /// The dead ranges of each node, which the tests set.
+    pub(super) dead: BTreeMap<u64, Vec<KeyRange>>,
+    /// The node whose records count for no read.
+    pub(super) has_copies: Option<u64>,
+    /// What the queries have told the owners.
+    pub(super) confirmed: Vec<TombstonesConfirm>,
 }
 
 pub(super) fn address(key: &str) -> KeyAddress {
@@ -64,8 +75,10 @@ impl Owners {
     pub(super) fn new(rule: ConflictRule) -> Self {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let bucket = Bucket { id: BUCKET, conflict: rule, partitioned: true, ..Bucket::default_bucket(3) };
+        let first = Layout::first((1..=3).map(member).collect(), 2).state().clone();
+        let epoch = first.epoch.revised(|metadata| metadata.version = VERSION_OF_1_2);
         Self {
-            ring: Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [bucket]),
+            ring: Ring::new(Arc::new(Layout::new(LayoutState { epoch, ..first })), [bucket]),
             rule,
             registers: Registers::default(),
             stores: BTreeMap::from([(1, BTreeMap::new()), (2, BTreeMap::new()), (3, BTreeMap::new())]),
@@ -73,7 +86,11 @@ impl Owners {
             newest: BTreeMap::new(),
             writes: 0,
             gets: Vec::new(),
+            batches_of_gets: 0,
             rounds: 0,
+            dead: BTreeMap::new(),
+            has_copies: None,
+            confirmed: Vec::new(),
         }
     }
 
@@ -124,13 +141,21 @@ impl Owners {
     }
 
     pub(super) fn reply(&self, owner: NodeId, request: &ReplicaQuery) -> ReplicaQueried {
-        let mut entries = Vec::new();
+        let (mut entries, dead) = (Vec::new(), self.dead.get(&owner.0).cloned().unwrap_or_default());
         for (key, record) in self.stores[&owner.0].range(request.from.clone()..request.until.clone()) {
             let header = RecordHeader::of(record).unwrap();
-            let digest = u128::from_be_bytes(header.digest.0) as u64;
-            let state = if self.rule == ConflictRule::Linearizable { Ballot::of(record).0 } else { digest };
+            if request.dead_ranges == Some(DeadRangeUse::Skip)
+                && dead.iter().any(|(from, until)| from <= key && key < until)
+            {
+                continue;
+            }
+            let state = if self.has_copies == Some(owner.0) {
+                None
+            } else {
+                state_of(record, self.rule == ConflictRule::Linearizable)
+            };
             let record = if request.wants_values || header.live_len.is_none() { record.clone() } else { Bytes::new() };
-            entries.push(QueryEntry { key: key.clone(), state: Some(state), record });
+            entries.push(QueryEntry { key: key.clone(), state, record });
         }
         if request.reverse {
             entries.reverse();
@@ -138,11 +163,18 @@ impl Owners {
         let is_whole = entries.len() <= request.limit as usize;
         entries.truncate(request.limit as usize);
         let view = self.ring.layout().view();
-        ReplicaQueried { view, recovery_state: RecoveryState::Recovered, clock: self.clock.clone(), entries, is_whole }
+        ReplicaQueried {
+            view,
+            recovery_state: RecoveryState::Recovered,
+            clock: self.clock.clone(),
+            entries,
+            is_whole,
+            dead,
+        }
     }
 
     pub(super) fn first_round(&self, query: Query) -> QueryRound {
-        QueryPage::begin(&self.ring, query).unwrap().next_round(&self.ring, NodeId(1)).unwrap().unwrap()
+        QueryPage::begin(&self.ring, query, DEAD_RUN_MIN).unwrap().next_round(&self.ring, NodeId(1)).unwrap().unwrap()
     }
 
     pub(super) fn decide(&self, round: &mut QueryRound) -> Option<Result<Found, RequestError>> {
@@ -158,19 +190,17 @@ impl Owners {
     }
 
     pub(super) fn page(&mut self, query: Query) -> Queried {
-        let mut page = QueryPage::begin(&self.ring, query).unwrap();
+        let mut page = QueryPage::begin(&self.ring, query, DEAD_RUN_MIN).unwrap();
         while let Some(round) = page.next_round(&self.ring, NodeId(1)).unwrap() {
             self.rounds += 1;
             assert!(self.rounds < 10_000, "the page does not end");
-            let Found { mut keys, reached } = self.ask(round);
-            while !keys.is_empty() && page.room() > 0 {
-                let (key, got) = keys.remove(0);
-                let got = got.unwrap_or_else(|| self.get(&key));
-                page.add(key, got);
+            page.add_round(self.ask(round));
+            while !page.gets().is_empty() {
+                let replies = page.gets().iter().map(|key| self.get(key)).collect();
+                page.add_gets(replies);
+                self.batches_of_gets += 1;
             }
-            if keys.is_empty() {
-                page.end_round(reached.as_ref());
-            }
+            self.confirmed.extend(page.take_confirmed(&self.ring));
         }
         page.finish()
     }

@@ -16,7 +16,7 @@ use crate::transaction::tests::registers::ORIGIN;
 use crate::version::{ConflictRule, Dot};
 
 /// Each item as `key=value`.
-fn items(page: &Queried) -> Vec<String> {
+pub(super) fn items(page: &Queried) -> Vec<String> {
     let mut items = Vec::new();
     for item in &page.items {
         items.push(format!("{}={}", item.key.escape_ascii(), item.got.values[0].value.escape_ascii()));
@@ -195,9 +195,9 @@ fn a_cursor_outside_of_the_range_and_a_partition_key_with_a_separator_are_refuse
     let owners = Owners::new(ConflictRule::Siblings);
     for cursor in ["o/b", "p/a", "p/c", "q/b"] {
         let query = Query { prefix: "b".into(), cursor: cursor.into(), ..query(1) };
-        assert_eq!(QueryPage::begin(&owners.ring, query).unwrap_err(), RequestError::from(CursorError::Damaged));
+        assert_eq!(QueryPage::begin(&owners.ring, query, 1).unwrap_err(), RequestError::from(CursorError::Damaged));
     }
-    let refused = QueryPage::begin(&owners.ring, Query { partition_key: "p/b".into(), ..query(1) });
+    let refused = QueryPage::begin(&owners.ring, Query { partition_key: "p/b".into(), ..query(1) }, 1);
     assert!(matches!(refused, Err(RequestError::BadPartitionKey { .. })));
 }
 

@@ -6,7 +6,7 @@ use super::owners::*;
 use crate::message::client::{Query, RequestError};
 use crate::message::query::{ReplicaQueried, ReplicaQuery};
 use crate::node::NodeId;
-use crate::query::QueryRound;
+use crate::query::{QueryRound, Reading, RoundEnd};
 use crate::register::RecoveryState;
 use crate::version::ConflictRule;
 
@@ -100,7 +100,7 @@ fn a_round_ends_at_the_last_key_that_all_replies_cover() {
             let found = owners.ask(owners.first_round(Query { reverse, ..query(2) }));
             let keys: Vec<Bytes> = found.keys.into_iter().map(|(key, _)| key).collect();
             assert_eq!(keys, expected);
-            assert_eq!(found.reached, Some(Bytes::from(expected[1])));
+            assert_eq!(found.end, RoundEnd::After(Bytes::from(expected[1])));
         }
     }
 }
@@ -116,6 +116,6 @@ fn a_key_needs_a_get_if_no_owner_has_a_record_that_counts() {
             reply.entries[0].state = None;
             round.answered(owner, reply);
         }
-        assert_eq!(owners.decide(&mut round).unwrap().unwrap().keys, [(Bytes::from("p/a"), None)]);
+        assert!(matches!(owners.decide(&mut round).unwrap().unwrap().keys[..], [(_, Reading::NeedsGet)]));
     }
 }

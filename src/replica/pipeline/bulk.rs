@@ -7,7 +7,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
 use crate::replica::command::{Command, Effect, ReplicaReply};
 use crate::store::index::TombstoneEntry;
-use crate::store::{Bulk, Durability, StoredKey, Ticket, index};
+use crate::store::{Bulk, Durability, StoredKey, Ticket, index, successor};
 use crate::time::WallTime;
 use crate::usage::LiveLen;
 use crate::version::{Record, RecordHeader};
@@ -24,8 +24,15 @@ impl<A: Clone> Pipeline<A> {
         let committing = self.batches.entry(ticket).or_default();
         committing.replies.push((command.requester.clone(), command.operation, ReplicaReply::Stored(Ok(()))));
         match &bulk {
-            Bulk::Ingest(_) => {}
-            Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
+            Bulk::Ingest(table) => {
+                if let (Some((first, _)), Some((last, _))) = (table.records.first(), table.records.last()) {
+                    committing.bulk_range = Some((first.as_bytes().clone(), successor(last.as_bytes())));
+                }
+            }
+            Bulk::Drop(slice) => {
+                committing.bulk_range = Some(StoredKey::range_of(*slice));
+                self.cache.remove_partition(slice.partition);
+            }
         }
         if let Some(open) = &mut self.open {
             if let Bulk::Ingest(table) = &bulk {

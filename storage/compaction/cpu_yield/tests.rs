@@ -77,6 +77,7 @@ fn the_table_writer_and_background_reads_yield_and_foreground_reads_do_not() {
         bytes_max: usize::MAX,
         is_reversed: false,
         selection: None,
+        skipped: Vec::new(),
     };
     for (priority, steps) in [(ReadPriority::Background, 5), (ReadPriority::Foreground, 0)] {
         assert_eq!(engine.range(&range, priority).unwrap().entries.len(), 5);

@@ -8,7 +8,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, Got, Queried, QueriedItem, Query, RequestError, Sibling,
 };
-use cartwheel::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
+use cartwheel::message::query::{DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm};
 use cartwheel::register::{RecoveryState, Stage};
 use cartwheel::version::{Dot, Origin};
 
@@ -47,10 +47,12 @@ fn of_clients() -> Vec<Example> {
     };
     let items = vec![item("alice/order-7", "milk"), item("alice/order-3", "tea")];
     vec![
-        request("all items", all),
+        request("all items", all.clone()),
         request("with every bound", bounded),
-        reply::<Query>("two items with more behind them", Queried { items, next: "next".into() }),
+        reply::<Query>("two items with more behind them", Queried { items, next: "next".into(), is_progress: false }),
         reply::<Query>("an empty last page", Queried::default()),
+        request("that accepts progress", Query { accepts_progress: true, ..all }),
+        reply::<Query>("progress", Queried { items: Vec::new(), next: "next".into(), is_progress: true }),
     ]
 }
 
@@ -69,6 +71,7 @@ fn of_nodes() -> Vec<Example> {
         reverse: false,
         limit: 1000,
         wants_values: true,
+        dead_ranges: None,
     };
     let mut clock = SliceClock::default();
     clock.cover(Dot { origin: Origin(7), counter: 9 });
@@ -81,6 +84,19 @@ fn of_nodes() -> Vec<Example> {
             QueryEntry { key: "alice/order-7".into(), state: None, record: Bytes::new() },
         ],
         is_whole: true,
+        dead: Vec::new(),
     };
-    vec![request("a whole partition key", query), reply::<ReplicaQuery>("a record, and a corrupt one", queried)]
+    let dead = vec![("alice/".into(), "alice/order-3".into())];
+    let tombstones = vec![("alice/order-2".into(), 4)];
+    let confirm =
+        TombstonesConfirm { bucket: query.bucket, from: "alice/".into(), until: "alice/p".into(), tombstones };
+    vec![
+        request("a whole partition key", query.clone()),
+        reply::<ReplicaQuery>("a record, and a corrupt one", queried.clone()),
+        request("that skips", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Skip), ..query.clone() }),
+        request("that reports", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Report), ..query }),
+        reply::<ReplicaQuery>("with a dead range", ReplicaQueried { dead, ..queried }),
+        request("one tombstone", confirm),
+        reply::<TombstonesConfirm>("done", ()),
+    ]
 }

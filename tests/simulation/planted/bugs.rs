@@ -81,6 +81,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepAStoppedScript, Showing("NotSerializable", &[Transactions, Redis, Registers, NewestVersion])),
     (PlantedBug::QueryOneOwner, Only(&[Transactions, NewestVersion, Fault(CrashOne)])),
     (PlantedBug::QueryWithoutTombstones, In(cases::transactions::query_beside_unfinished_deletes)),
+    (PlantedBug::KeepADeadRangeAfterAWrite, Only(&[Transactions, NewestVersion, DeadRanges])),
+    (PlantedBug::TrustAnotherOwnersDeadRange, In(cases::dead_ranges::unfinished_delete_among_confirmed_ones)),
     (PlantedBug::EndAQueryPageEarly, Only(&[Transactions, NewestVersion])),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
     (PlantedBug::ReportWithoutTheWrite, Only(&[Feeds, Fault(Cut), Fault(Pause)])),

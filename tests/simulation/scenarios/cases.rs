@@ -257,6 +257,21 @@ fn a_repair_by_key_logs_removes_a_value_that_the_peers_have_purged() {
 }
 
 #[test]
+fn a_query_skips_dead_ranges_with_any_node_down_and_finds_later_writes_in_them() {
+    cases::dead_ranges::queue_behind_its_tombstones(1).run().assert_clean();
+}
+
+#[test]
+fn a_client_follows_the_progress_of_a_query_to_a_full_page() {
+    cases::dead_ranges::page_in_several_requests(1).run().assert_clean();
+}
+
+#[test]
+fn a_query_settles_an_unfinished_delete_in_the_dead_range_of_another_owner() {
+    cases::dead_ranges::unfinished_delete_among_confirmed_ones(1).run().assert_clean();
+}
+
+#[test]
 fn tombstones_are_purged_while_the_scrub_is_paused() {
     cases::large_stores::deletes_without_the_scrub(1).run().assert_clean();
 }

@@ -129,6 +129,7 @@ fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulat
     let has_dynamodb = features.has(Feature::DynamoDb);
     let has_http = features.has(Feature::Http);
     let has_generations = features.has(Feature::Generations);
+    let has_dead_ranges = features.has(Feature::DeadRanges);
     let has_key_logs = features.has(Feature::KeyLogs);
     // Peers detect a snapshot only if they have had an exchange with its node since.
     let repairs_often = has_gc || features.has(Feature::OldSnapshot);
@@ -163,6 +164,9 @@ fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulat
             }
             if has_key_logs {
                 config.repair.key_log_records_min = 0;
+            }
+            if has_dead_ranges {
+                config.repair.dead_run_min = 1;
             }
             if has_generations {
                 config.repair.generation_origins = 0;

@@ -79,6 +79,7 @@ macro_rules! contract_holds_for {
             a_range_without_keys_is_whole,
             ranges_one_after_the_other_give_every_key_once,
             a_range_answers_under_its_own_ticket,
+            a_range_leaves_out_its_skipped_parts_in_both_directions,
             a_selection_reads_one_bucket_in_its_parts_and_passes_over_a_bounded_number,
             completions_come_in_the_order_of_submission,
             each_shard_gets_only_the_completions_of_its_own_batches,

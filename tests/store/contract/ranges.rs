@@ -48,6 +48,16 @@ pub fn a_selection_reads_one_bucket_in_its_parts_and_passes_over_a_bounded_numbe
     assert_eq!(all.entries[17].1, "other", "the next read goes on from here");
 }
 
+pub fn a_range_leaves_out_its_skipped_parts_in_both_directions<S: Subject>(subject: S) {
+    let shard = with_keys(&subject, &[b"a", b"b", b"c", b"d", b"e", b"f"]);
+    let skipped = Vec::from([("a", "b"), ("c", "e"), ("g", "z")].map(|(from, until)| (from.into(), until.into())));
+    let forward = Range { skipped, ..range("a", "z") };
+    let all = shard.load_range(forward.clone());
+    assert_eq!((keys(&all), all.whole), (vec!["b".into(), "e".into(), "f".into()], true));
+    assert_eq!(keys(&shard.load_range(Range { entries_max: 2, ..forward.clone() })), ["b", "e"]);
+    assert_eq!(keys(&shard.load_range(Range { is_reversed: true, ..forward })), ["f", "e", "b"]);
+}
+
 pub fn a_range_without_keys_is_whole<S: Subject>(subject: S) {
     let shard = with_keys(&subject, &[b"a", b"b", b"c"]);
     let nothing = RangeRead { entries: Vec::new(), whole: true };
@@ -103,6 +113,7 @@ pub fn range(from: &str, until: &str) -> Range {
         bytes_max: 1 << 20,
         is_reversed: false,
         selection: None,
+        skipped: Vec::new(),
     }
 }
 

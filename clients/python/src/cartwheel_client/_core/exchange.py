@@ -58,6 +58,8 @@ class Exchange:
         self.names = Names(settings, self.health)
         self.near: Collection[str] = ()
         self.epoch = 0
+        self.lacks_query_progress = False
+        """Whether a node of release 1.1 has refused a query that accepts progress."""
         """The layout epoch of the latest reply."""
 
     def deadline(self, timeout: Duration | None) -> float:

@@ -29,7 +29,7 @@ Got: TypeAlias = tuple[Stored, bytes, bool, int | None]
 Watched: TypeAlias = tuple[list[tuple[bytes, EventKind, Got]], bytes, bool]
 """Events, their cursor, and whether the watch is caught up."""
 
-Queried: TypeAlias = tuple[list[tuple[bytes, Got]], bytes]
+Queried: TypeAlias = tuple[list[tuple[bytes, Got]], bytes, bool]
 """Keys with their values, and the cursor of the next page."""
 
 
@@ -121,7 +121,8 @@ def watched(reply: Any) -> Watched:
 
 
 def queried(reply: Any) -> Queried:
-    return [(expect(bytes, item[0]), got(item[1])) for item in reply[0]], expect(bytes, reply[1])
+    items = [(expect(bytes, item[0]), got(item[1])) for item in reply[0]]
+    return items, expect(bytes, reply[1]), bool(appended(bool, reply, 2))
 
 
 def transacted(count: int, reply: Any) -> list[ItemResult]:

@@ -208,9 +208,21 @@ class Operations(Generic[T]):
         self, partition_key: bytes, fields: Sequence[object], timeout: Duration | None
     ) -> Steps[messages.Queried]:
         """Requests one page of a query; `fields` follow the partition key."""
-        body = messages.pack((self._name, partition_key, *fields))
-        request = Request(messages.QUERY, lambda: body, messages.queried)
-        return self._ask(request, partition_key, self._exchange.deadline(timeout))
+        deadline = self._exchange.deadline(timeout)
+
+        def ask(*appended: bool) -> Steps[messages.Queried]:
+            body = messages.pack((self._name, partition_key, *fields, *appended))
+            request = Request(messages.QUERY, lambda: body, messages.queried)
+            return self._ask(request, partition_key, deadline)
+
+        if not self._exchange.lacks_query_progress:
+            try:
+                return (yield from ask(True))
+            except Error as error:
+                if error.refusal is None or error.refusal.name != "Malformed":
+                    raise
+                self._exchange.lacks_query_progress = True
+        return (yield from ask())
 
     def watch(self, fields: Sequence[object], wait: float, end: float) -> Steps[messages.Watched]:
         """One long poll. The client's timeout counts from the end of `wait`, up to `end`."""

@@ -14,6 +14,7 @@ from .steps import Steps
 T = TypeVar("T")
 
 KEYS_MAX = 1000
+PAGE_BYTES = 1 << 20
 # Bounds the memory of a scan of large values.
 ENTRIES_MAX = 100
 
@@ -30,10 +31,17 @@ def page(
 def query_page(
     operations: Operations[T], partition_key: Key, options: Options, cursor: bytes, limit: int
 ) -> Steps[QueryPage[T]]:
-    fields, timeout = (*_range(options), cursor, limit), options.get("timeout")
-    found, cursor = yield from operations.query(key_bytes(partition_key), fields, timeout)
-    items = [QueryItem(key, functools.partial(operations.decoded, got)) for key, got in found]
-    return QueryPage(items, cursor)
+    key, timeout = key_bytes(partition_key), options.get("timeout")
+    items: list[QueryItem[T]] = []
+    size = 0
+    while True:
+        fields = (*_range(options), cursor, min(limit, KEYS_MAX) - len(items))
+        found, cursor, is_progress = yield from operations.query(key, fields, timeout)
+        for whole_key, got in found:
+            items.append(QueryItem(whole_key, functools.partial(operations.decoded, got)))
+            size += len(whole_key) + sum(len(sibling[0]) for sibling in got[0])
+        if not is_progress or size >= PAGE_BYTES:
+            return QueryPage(items, cursor)
 
 
 def _range(options: Options) -> tuple[bytes | bool, ...]:
