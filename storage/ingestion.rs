@@ -12,7 +12,6 @@ use cartwheel::store::{Bulk, Family, StoredKey, Table};
 use rocksdb::{ColumnFamily, DB, DBCompressionType, IngestExternalFileOptions, SstFileWriter};
 
 use crate::compaction::cpu_yield::CpuYield;
-use crate::engine::Engine;
 use crate::table_limits::TableCompression;
 use crate::tuning::{self, is_blob};
 
@@ -34,12 +33,12 @@ pub(crate) struct StagedFile {
 impl StagedFile {
     /// Writes and syncs the file of a table. `number` must be new: a file of the same name may be linked to a live table.
     pub(crate) fn write(
-        engine: &Engine,
+        directory: &Path,
         table: &Table,
         number: u64,
+        preferred: DBCompressionType,
         compression: &mut TableCompression,
     ) -> io::Result<Self> {
-        let directory = engine.path();
         let slice = table.records.first().map(|(key, _)| key.slice());
         let (partition, keyspace) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.keyspace.0));
         let [path, marker] = [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
@@ -58,7 +57,7 @@ impl StagedFile {
                     (Family::Objects, true) => Some((key, &[][..])),
                     _ => Some((key, &record[..])),
                 });
-            fill(path, records, compression.of(keyspace, engine.last_level_compression())).map_err(io::Error::other)?;
+            fill(path, records, compression.of(keyspace, preferred)).map_err(io::Error::other)?;
             file_bytes += fs::metadata(path)?.len();
         }
         compression.observe(keyspace, table.bytes() as u64, file_bytes);

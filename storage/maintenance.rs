@@ -9,6 +9,7 @@ use rocksdb::properties::{
 };
 use rocksdb::{DBCompressionType, FlushOptions, LiveFile};
 
+use crate::compaction::level_0::LevelSize;
 use crate::compaction::reclaim::Entries;
 use crate::engine::{Engine, failed};
 use crate::tuning;
@@ -36,6 +37,11 @@ impl Engine {
     pub(crate) fn table_bytes(&self) -> u64 {
         let handle = self.handle(Family::Objects, StoreOperation::Read).ok();
         handle.and_then(|handle| self.db.property_int_value_cf(handle, LIVE_SST_FILES_SIZE).ok()?).unwrap_or(0)
+    }
+
+    /// The size of the tables of records in level 0.
+    pub(crate) fn level_0_bytes(&self) -> u64 {
+        LevelSize::of(self, Family::Objects, 0).bytes
     }
 
     /// Counts the entries from RocksDB's statistics, without reading a record.

@@ -17,7 +17,6 @@ use cartwheel::keyspace::Keyspace;
 use cartwheel::store::{DiskPressure, DiskUsage, Family, SliceId, StoredKey};
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
 
-use super::level_0::LevelSize;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::ingestion::named;
@@ -69,7 +68,7 @@ fn reclaim(engine: &Engine, disk: DiskUsage, waves: &mut Waves, mark: &Path) -> 
         attempt(mark, BACKOFF, || flushing(engine, || engine.compact()))
     } else if waves.is_idle(entries)
         && disk.pressure() < DiskPressure::Low
-        && fills_much(LevelSize::of(engine, Family::Objects, 0), engine.table_bytes())
+        && fills_much(engine.level_0_bytes(), engine.table_bytes())
     {
         engine.throttle.set_reclaiming(true);
         attempt(mark, BACKOFF, || flushing(engine, || engine.compact_family(Family::Objects, None)))
@@ -80,8 +79,8 @@ fn reclaim(engine: &Engine, disk: DiskUsage, waves: &mut Waves, mark: &Path) -> 
 
 /// Whether level 0 has a quarter of the tables' bytes. Without further writes it would keep its overwritten records, and
 /// its weaker compression, for ever. Level 0 is bounded, so only a store below a few gigabytes is compacted for this.
-fn fills_much(level_0: LevelSize, table_bytes: u64) -> bool {
-    level_0.bytes >= IDLE_LEVEL_0_BYTES_MIN && 4 * level_0.bytes >= table_bytes
+fn fills_much(level_0_bytes: u64, table_bytes: u64) -> bool {
+    level_0_bytes >= IDLE_LEVEL_0_BYTES_MIN && 4 * level_0_bytes >= table_bytes
 }
 
 /// Compacts the ranges of dropped slices and removes their marker files, once their count is still `seen`.
@@ -291,7 +290,7 @@ mod tests {
 
     #[test]
     fn level_0_of_an_idle_store_is_compacted_only_if_it_is_a_large_part() {
-        let fills = |level_0: u64, all: u64| fills_much(LevelSize { tables: 5, bytes: level_0 << 20 }, all << 20);
+        let fills = |level_0: u64, all: u64| fills_much(level_0 << 20, all << 20);
         assert!(fills(100, 400) && !fills(100, 401) && !fills(31, 31));
         let mut waves = Waves::default();
         assert_eq!([5, 6, 6].map(|all| waves.is_idle(Entries { all, removals: 0 })), [false, false, true]);
