@@ -3,8 +3,10 @@
 import hmac
 import json
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from hashlib import sha256
+from itertools import islice
 from typing import Any
 
 from .wrk import HOST, Request
@@ -57,6 +59,12 @@ def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()
         index = {"IndexName": INDEX, "KeySchema": schema(index_key), "Projection": {"ProjectionType": "ALL"}}
         parameters["GlobalSecondaryIndexes"] = [index]
     return parameters
+
+
+def batch_writes(key: AccessKey, table: str, writes: Iterator[dict[str, Any]]) -> Iterator[Request]:
+    """Each write is a `PutRequest` or a `DeleteRequest`."""
+    while batch := list(islice(writes, 25)):
+        yield key.sign("BatchWriteItem", RequestItems={table: batch})
 
 
 def strings(**attributes: object) -> dict[str, dict[str, str]]:

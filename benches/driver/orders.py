@@ -54,3 +54,16 @@ def orders(count: int, seed: int = 1) -> Iterator[dict[str, Any]]:
 
 def encoded(order: dict[str, Any]) -> bytes:
     return json.dumps(order, separators=(",", ":")).encode()
+
+
+def item(order: dict[str, Any]) -> dict[str, Any]:
+    """An order in DynamoDB's JSON."""
+
+    def attribute(value: Any) -> dict[str, Any]:
+        if isinstance(value, dict):
+            return {"M": item(value)}
+        if isinstance(value, list):
+            return {"L": [attribute(each) for each in value]}
+        return {"S": value} if isinstance(value, str) else {"N": str(value)}
+
+    return {name: attribute(value) for name, value in order.items()}
