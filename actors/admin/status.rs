@@ -12,10 +12,11 @@ use cartwheel::hints::HintStats;
 use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
-    PeerStatus, ShardStatus, Status, StatusDescription, Survey,
+    PeerStatus, ShardStatus, SlowRequests, Status, StatusDescription, Survey,
 };
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
+use cartwheel::usage::SlowLog;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 
@@ -93,6 +94,15 @@ impl StatusAdmin {
     pub fn routes(self, router: &mut Router) {
         let meter = Arc::clone(&self.shards.meter);
         router.route_within(move |request: HotKeys, wait| Arc::clone(&meter).sample(request, wait));
+        let shards = Arc::clone(&self.shards);
+        router.route_command(move |SlowRequests {}, envelope| {
+            let mut log = shards.meter.log.describe(shards.clock.now());
+            // A node asks for its HTTP client, and redacts the reply itself.
+            if let Some(authority) = envelope.authority {
+                SlowLog::redact(&mut log.requests, shards.ring.read().users(), &authority.principal);
+            }
+            ready(Ok(log))
+        });
         let own = Arc::new(self);
         let (hints, counters) = (Arc::clone(&own), Arc::clone(&own));
         router.route(move |_: Hints| ready(Ok(hints.hints())));

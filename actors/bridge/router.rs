@@ -15,7 +15,7 @@ use cartwheel::node::NodeId;
 use futures::future::LocalBoxFuture;
 
 use super::call_error::CallError;
-use crate::runtime::Account;
+use crate::runtime::{Account, Trace};
 
 type Reply<T> = LocalBoxFuture<'static, Result<T, RequestError>>;
 
@@ -32,11 +32,12 @@ pub struct Envelope {
     pub authority: Option<Authority>,
     /// The memory of the client; `None` for the request of a node.
     pub account: Option<Arc<Account>>,
+    pub trace: Trace,
 }
 
 impl Envelope {
     pub fn within(wait: Duration) -> Self {
-        Self { len: None, wait, is_repeated: false, authority: None, account: None }
+        Self { len: None, wait, is_repeated: false, authority: None, account: None, trace: Trace::default() }
     }
 }
 

@@ -9,6 +9,7 @@ use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
 use cartwheel::message::replica::ForwardedItem;
 use cartwheel::message::{Access, Kind, Message};
 use cartwheel::node::{NodeId, OperationId};
+use cartwheel::time::Moment;
 use cartwheel::usage::Flow;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -34,6 +35,8 @@ pub struct ReplyTo {
     pub(crate) reserved: Option<Box<Reservation>>,
     /// The microseconds that the request has waited in the fair queue.
     pub(crate) queued_us: u32,
+    /// For the slow log, if the client is on the native port: when the request began, its kind and its key.
+    pub(crate) begun: Option<(Moment, Kind, Bytes)>,
 }
 
 #[derive(Debug)]
@@ -63,22 +66,26 @@ enum Destination {
 }
 
 impl ReplyTo {
+    fn new(node: NodeId, target: Option<Destination>, is_metered: bool) -> Self {
+        Self { node, target, is_metered, has_token: false, bucket: None, reserved: None, queued_us: 0, begun: None }
+    }
+
     /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
         let target = Some(Destination::Client { outbox, kind, call, bytes });
-        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None, queued_us: 0 }
+        Self::new(node, target, true)
     }
 
     /// A handle that replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
         let target = Some(Destination::BatchSlot { batch, slot });
-        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None, queued_us: 0 }
+        Self::new(node, target, true)
     }
 
     /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
         let target = Some(Destination::Peer { outbox, kind, operation });
-        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None, queued_us: 0 }
+        Self::new(node, target, false)
     }
 
     /// A handle that replies to an extension or an actor of this node.
@@ -88,7 +95,7 @@ impl ReplyTo {
         credit: OwnedSemaphorePermit,
     ) -> Self {
         let target = Some(Destination::Local { sender, credit, replies: None });
-        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None, queued_us: 0 }
+        Self::new(node, target, false)
     }
 
     /// Makes a local request that of a client: it counts for its bucket, and its reply is added to `replies`.
@@ -111,6 +118,11 @@ impl ReplyTo {
             }
             Destination::Local { .. } => None,
         }
+    }
+
+    /// Whether the request is from a client of the native port. The other ports log their slow requests themselves.
+    pub(crate) fn is_native(&self) -> bool {
+        matches!(self.target, Some(Destination::Client { .. } | Destination::BatchSlot { .. }))
     }
 
     /// Whether the connection of the request is closed. The credits of local requests outlive their senders.

@@ -33,7 +33,8 @@ use crate::server::feed::Tails;
 use crate::server::transaction::{ResolverActor, Steps};
 use crate::server::{Authenticator, Gateway, NodeStatsSources, Services, UserSource};
 use crate::shard::{
-    BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets,
+    BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, RequestLog, ShardDispatcher,
+    UnknownBuckets,
 };
 use crate::supervision::Supervision;
 
@@ -266,6 +267,7 @@ fn dispatcher(
 ) -> ShardDispatcher {
     let shards = mailboxes.shards.iter();
     let buckets = KnownBuckets { ring: ring.clone(), ask: mailboxes.layout_sync.address().recipient() };
+    let slow_after = super::millis(options.config.repair.slow_request_ms);
     ShardDispatcher {
         node: options.config.node.id,
         ring: ring.clone(),
@@ -281,7 +283,10 @@ fn dispatcher(
             actor: mailboxes.monitor.address(),
         },
         stats: shards.map(|_| Arc::default()).collect(),
-        meter: Arc::new(BucketMeter::new(options.shards)),
+        meter: Arc::new(BucketMeter::new(
+            options.shards,
+            RequestLog::new(Arc::clone(&options.runtime.clock), slow_after),
+        )),
         relayed: Arc::new(RelayStore::new(options.config.node.id, incarnation)),
         resolver: mailboxes.resolver.address().recipient(),
         large_records: Arc::new(LargeRecordMap::new(ring.read().layout().partition_bits())),

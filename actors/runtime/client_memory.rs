@@ -64,6 +64,15 @@ impl Default for Account {
 }
 
 impl Account {
+    /// The name of the connection's user; `None` without a login.
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.holders.iter().find_map(|holder| if let Holder::User(name) = holder { Some(&**name) } else { None })
+    }
+
+    pub(crate) fn address(&self) -> Option<std::net::IpAddr> {
+        self.holders.iter().find_map(|holder| if let Holder::Address(address) = holder { Some(*address) } else { None })
+    }
+
     fn new(memory: ClientMemory, holders: Vec<Holder>, unit: usize) -> Self {
         let window = Arc::new(Semaphore::new(SESSION_READ_BYTES_MAX));
         Self {

@@ -19,6 +19,7 @@ mod snapshot;
 mod store_rebuild;
 mod table_stats;
 pub mod tls;
+mod trace;
 
 use std::sync::Arc;
 
@@ -45,6 +46,8 @@ pub(crate) use snapshot::Snapshot;
 pub use snapshot::{Locked, SharedStats};
 pub(crate) use store_rebuild::StoreRebuild;
 pub use table_stats::TableStats;
+pub use trace::Trace;
+pub(crate) use trace::{Traced, micros};
 
 /// The parameters of a node.
 #[derive(Clone)]

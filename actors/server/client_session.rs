@@ -23,6 +23,7 @@ use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::Services;
 use crate::frames::{BatchReply, FrameReader, ITEM_LEN, Outbox, ReadError, ReplyTo, reply_frame, write_out};
 use crate::runtime::Stream;
+use crate::runtime::Trace;
 use crate::server::Caller;
 use crate::shard::RequestBatch;
 
@@ -233,7 +234,8 @@ impl Session {
 
     /// Handles a request for the node itself, as opposed to a request for a key.
     fn handle(&self, reply_to: ReplyTo, frame: Frame) {
-        let (services, caller) = (Arc::clone(&self.services), self.caller.clone());
+        let (services, mut caller) = (Arc::clone(&self.services), self.caller.clone());
+        caller.trace = Trace::begin(services.shards.clock.now());
         actix_rt::spawn(async move {
             let handled = services.handle_client(
                 &caller,
@@ -243,6 +245,7 @@ impl Session {
                 frame.flags == Flags::REPEATED,
             );
             reply_to.reply(handled.await.map(ClientReply::Encoded));
+            services.end_trace(&caller, "native", || frame.kind.entry().map_or("", |entry| entry.name).to_owned());
         });
     }
 

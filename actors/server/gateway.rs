@@ -12,18 +12,21 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::counters::LatencyCounters;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::health::RedisNotices;
 use cartwheel::health::reaches_tables;
 use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
 use cartwheel::listing::{cursor_at, hash_after};
+use cartwheel::message::client::SlowRequestsDescription;
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::{Moment, WallTime};
+use cartwheel::usage::SlowLog;
 use cartwheel::version::{ConflictRule, Context, ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -33,7 +36,7 @@ use super::{AuthStats, Services};
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
 use crate::runtime::tls::{Security, TlsStats};
-use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot, TableStats};
+use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot, TableStats, Trace, micros};
 use crate::server::Caller;
 
 #[derive(Clone)]
@@ -97,7 +100,7 @@ impl Gateway {
         timeout_ms: u32,
     ) -> Vec<Result<ClientReply, RequestError>> {
         let (shards, node, count) = (&self.services.shards, self.node(), all.len() as u32);
-        let deadline = shards.deadline(timeout_ms);
+        let (began, deadline) = (shards.clock.now(), shards.deadline(timeout_ms));
         let credits = match Arc::clone(&self.credits).try_acquire_many_owned(count) {
             Ok(credits) => Some(credits),
             Err(_) => tokio::time::timeout(
@@ -112,6 +115,7 @@ impl Gateway {
         let send = |(key_request, repeated): (KeyRequest, bool)| {
             let (kind, bucket) = key_request.needed_role();
             self.authorize(caller, kind, bucket)?;
+            caller.trace.name(key_request.bucket(), Some(key_request.key()));
             let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
             let (sender, reply) = oneshot::channel();
             requests.push(ClientRequest {
@@ -133,7 +137,42 @@ impl Gateway {
                 Err(error) => Err(error),
             });
         }
+        self.count_keys(caller, count.into(), began);
         outcomes
+    }
+
+    fn count_keys(&self, caller: &Caller, keys: u64, began: Moment) {
+        caller.trace.count(|costs| {
+            costs.keys_us += micros(self.services.shards.clock.now().since(began));
+            costs.records += keys;
+        });
+    }
+
+    /// Begins a request of a port's client: all that `caller` and its clones ask until [`Self::end_trace`] counts for it.
+    pub fn begin_trace(&self, caller: &mut Caller) {
+        caller.trace = Trace::begin(self.services.shards.clock.now());
+    }
+
+    /// Ends a request, which goes to the slow log if it has used data and was slow.
+    pub fn end_trace(&self, caller: &Caller, port: &str, operation: impl FnOnce() -> String) {
+        self.services.end_trace(caller, port, operation);
+    }
+
+    /// The time after which a request is slow.
+    pub fn slow_after(&self) -> Duration {
+        self.services.shards.meter.log.slow_after
+    }
+
+    /// The slow log of this node, as the caller may see it.
+    pub fn slow_requests(&self, caller: &Caller) -> SlowRequestsDescription {
+        let mut log = self.services.shards.meter.log.describe(self.services.shards.clock.now());
+        self.redact(caller, &mut log);
+        log
+    }
+
+    /// Removes what the caller may not see from the slow log of any node.
+    pub fn redact(&self, caller: &Caller, log: &mut SlowRequestsDescription) {
+        SlowLog::redact(&mut log.requests, self.services.shards.ring.read().users(), caller.principal());
     }
 
     /// The most bytes of a large value in a Redis database; zero unless this node knows that the value may be large.
@@ -362,7 +401,8 @@ impl Gateway {
         let repeated = repeated && !is_lww(&self.services.shards.ring.read());
         let credit = self.credit()?;
         let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
-        let mut requests = shards.requests();
+        let (mut requests, began) = (shards.requests(), shards.clock.now());
+        caller.trace.name(key_request.bucket(), Some(key_request.key()));
         requests.push(ClientRequest {
             client: ReplyTo::local(node, sender, credit).metered(has_token, kind, held),
             key_request,
@@ -372,7 +412,9 @@ impl Gateway {
             is_relayed: false,
         });
         requests.send();
-        reply.await.map_err(|_| RequestError::Restarted { node })?
+        let reply = reply.await;
+        self.count_keys(caller, 1, began);
+        reply.map_err(|_| RequestError::Restarted { node })?
     }
 
     /// Reads the published stats of the node, without a message to any actor.
@@ -445,6 +487,8 @@ pub struct NodeStats {
     /// The Redis collections that the node knows to be near their limit.
     pub large_collections: usize,
     pub tables: TableStats,
+    /// The latencies of the pages of each kind: `query`, `scan` and `list`.
+    pub pages: BTreeMap<&'static str, LatencyCounters>,
     pub tls: Option<TlsStats>,
 }
 
@@ -476,6 +520,7 @@ impl NodeStats {
             non_atomic_commands,
             large_collections,
             tables: services.tables.lock().clone(),
+            pages: shards.meter.log.pages.lock().clone(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }

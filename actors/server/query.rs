@@ -16,7 +16,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
 use super::Listings;
-use crate::bridge::{CallError, Router};
+use crate::bridge::{CallError, Envelope, Router};
 
 /// The requests `TombstonesConfirm` that a node has in flight. Further ones are left out: a later query sends them.
 const CONFIRMS_MAX: usize = 32;
@@ -38,19 +38,19 @@ impl Queries {
     pub fn routes(self, router: &mut Router) {
         let shared = Arc::new(self);
         let queries = Arc::clone(&shared);
-        router.route_within(move |query: Query, wait| {
+        router.route_command(move |query: Query, envelope| {
             let queries = Arc::clone(&queries);
             async move {
-                let queried = queries.page(query, wait).await;
+                let queried = queries.page(query, &envelope).await;
                 queries.lists.outcomes.lock().count(&queried);
                 queried
             }
         });
         let queries = Arc::clone(&shared);
-        router.route_within(move |scan: Scan, wait| {
+        router.route_command(move |scan: Scan, envelope| {
             let queries = Arc::clone(&queries);
             async move {
-                let scanned = queries.scan(scan, wait).await;
+                let scanned = queries.scan(scan, &envelope).await;
                 queries.lists.outcomes.lock().count(&scanned);
                 scanned
             }
@@ -67,28 +67,42 @@ impl Queries {
     }
 
     /// A page of a scan, by a query if the bucket has no ordered keys.
-    async fn scan(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
+    async fn scan(&self, mut scan: Scan, envelope: &Envelope) -> Result<Scanned, RequestError> {
         let Listings { buckets, secret, .. } = &self.lists;
         scan.cursor = secret.open_cursor(&scan.cursor)?;
         let bucket = Arc::clone(buckets.ring_of(&scan.bucket).await?.bucket(&scan.bucket)?);
         let page = if PrefixScan::serves(&bucket, &scan) {
             let scan = PrefixScan::begin(bucket.id, scan)?;
             match scan.query() {
-                Some(query) => scan.finish(self.page(query, wait).await?),
+                Some(query) => scan.finish(self.page(query, envelope).await?),
                 None => Scanned::default(),
             }
         } else {
-            self.lists.scan_page(scan, wait).await?
+            self.lists.scan_page(scan, envelope.wait).await?
         };
         Ok(Scanned { next: secret.seal_cursor(&page.next), ..page })
     }
 
-    async fn page(&self, query: Query, wait: Duration) -> Result<Queried, RequestError> {
-        let Listings { node, ring, buckets, clock, .. } = &self.lists;
-        let (began, deadline) = (clock.now(), clock.now().after(wait));
+    async fn page(&self, query: Query, envelope: &Envelope) -> Result<Queried, RequestError> {
+        let Listings { buckets, shards, .. } = &self.lists;
+        let (began, partition_key) = (self.lists.clock.now(), query.partition_key.clone());
         let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query, self.dead_run_min)?;
+        shards.meter.count_query(page.bucket(), &partition_key);
+        envelope.trace.name(&page.bucket().name, Some(&partition_key));
+        let filled = self.fill(&mut page, began, envelope.wait).await;
+        let (values, absent) = page.keys_taken();
+        envelope.trace.count(|costs| {
+            costs.records += (values + absent) as u64;
+            costs.tombstones += absent as u64;
+        });
+        filled.map(|()| page.finish())
+    }
+
+    async fn fill(&self, page: &mut QueryPage, began: Moment, wait: Duration) -> Result<(), RequestError> {
+        let Listings { node, ring, clock, .. } = &self.lists;
+        let deadline = began.after(wait);
         let is_out_of_time = |page: &QueryPage| page.is_out_of_time(clock.now().since(began), wait);
-        while !is_out_of_time(&page)?
+        while !is_out_of_time(page)?
             && let Some(mut round) = page.next_round(&ring.current(), *node)?
         {
             let found = self.ask_owners(&mut round, deadline).await;
@@ -100,13 +114,13 @@ impl Queries {
                     self.tell_owners(&round, &request);
                 }
                 let keys = page.gets();
-                if keys.is_empty() || is_out_of_time(&page)? {
+                if keys.is_empty() || is_out_of_time(page)? {
                     break;
                 }
-                page.add_gets(self.get_all(&page, keys, deadline).await?);
+                page.add_gets(self.get_all(page, keys, deadline).await?);
             }
         }
-        Ok(page.finish())
+        Ok(())
     }
 
     /// Does not wait for the owners. One that misses the request sends its tombstones to a later query.

@@ -12,6 +12,7 @@ use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
+use cartwheel::message::client::{GetSnapshot, Transact};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
@@ -24,7 +25,7 @@ use crate::bridge::Envelope;
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, StoreRefusal, SyncBuckets};
 use crate::runtime::tls::{Accepted, Tls};
-use crate::runtime::{StoreRebuild, Stream, post};
+use crate::runtime::{StoreRebuild, Stream, micros, post};
 use crate::server::{Authenticator, Caller};
 use crate::shard::ShardDispatcher;
 
@@ -93,6 +94,7 @@ impl Services {
                     is_repeated,
                     authority,
                     account: Some(Arc::clone(caller.account())),
+                    trace: caller.trace.clone(),
                     ..self.envelope(remaining_ms)
                 };
                 let _page = match kind {
@@ -101,7 +103,10 @@ impl Services {
                     }
                     _ => None,
                 };
-                self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX).await
+                let began = self.shards.clock.now();
+                let handled = self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX).await;
+                self.count_time(caller, kind, bucket.as_deref(), self.shards.clock.now().since(began));
+                handled
             }
             Err(error) => Err(error),
         };
@@ -111,6 +116,30 @@ impl Services {
         }
         command.iter().for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
         outcome
+    }
+
+    fn count_time(&self, caller: &Caller, kind: Kind, bucket: Option<&str>, duration: Duration) {
+        let page = match kind {
+            Query::KIND => "query",
+            Scan::KIND => "scan",
+            List::KIND => "list",
+            Transact::KIND | GetSnapshot::KIND => {
+                return caller.trace.count(|costs| costs.transactions_us += micros(duration));
+            }
+            _ => return,
+        };
+        self.shards.meter.log.pages.lock().entry(page).or_default().count(duration);
+        caller.trace.count(|costs| costs.ranges_us += micros(duration));
+        if let Some(name) = bucket {
+            caller.trace.name(name, None);
+        }
+    }
+
+    /// Ends the trace of a request, which goes to the slow log if it has used data and was slow.
+    pub(super) fn end_trace(&self, caller: &Caller, port: &str, operation: impl FnOnce() -> String) {
+        if let Some(traced) = caller.trace.end() {
+            self.shards.meter.log.add(port, operation, caller.account(), traced);
+        }
     }
 
     /// A page of a listing or a query counts as one request for the rate limit of its bucket.

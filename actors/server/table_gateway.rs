@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cartwheel::auth::{Authority, Principal};
-use cartwheel::background::Paused;
+use cartwheel::background::{JobProgress, Paused};
 use cartwheel::bucket::Bucket;
 use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, RequestError, Transact};
@@ -14,7 +14,7 @@ use cartwheel::usage::Holder;
 use super::{Caller, Gateway, TransactionOutcome};
 use crate::background::Permit;
 use crate::bridge::Envelope;
-use crate::runtime::{Account, SharedStats, TableStats};
+use crate::runtime::{Account, SharedStats, TableStats, micros};
 
 impl Gateway {
     /// Runs a transaction on the items of tables. A timeout of zero is the node's default. `canonical_digest` is a hash
@@ -29,9 +29,13 @@ impl Gateway {
         let envelope = Envelope {
             authority: Some(Authority { principal: caller.principal.clone(), kind: Transact::KIND, bucket: None }),
             account: Some(Arc::clone(caller.account())),
+            trace: caller.trace.clone(),
             ..self.services.envelope(timeout_ms)
         };
-        self.services.transactions.transact_items(request, canonical_digest, envelope).await
+        let began = self.services.shards.clock.now();
+        let outcome = self.services.transactions.transact_items(request, canonical_digest, envelope).await;
+        caller.trace.count(|costs| costs.transactions_us += micros(self.services.shards.clock.now().since(began)));
+        outcome
     }
 
     /// The user who has an access key, and the secrets that the key may have: two while the cluster secret changes.
@@ -87,6 +91,11 @@ impl Gateway {
     /// Waits until the job `index` may take a step, which ends when the permit is finished or dropped.
     pub async fn admit_indexer(&self) -> Result<Permit, Paused> {
         self.services.scheduler.admit(JobKind::Index).await
+    }
+
+    /// Sets the items that the backfills of this node have read, and those of their tables.
+    pub fn set_indexer_progress(&self, progress: JobProgress) {
+        self.services.scheduler.set_progress(JobKind::Index, progress);
     }
 
     pub fn table_stats(&self) -> &SharedStats<TableStats> {

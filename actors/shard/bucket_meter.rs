@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
-use cartwheel::key::BucketId;
+use cartwheel::key::{BucketId, SORT_KEY_SEPARATOR};
 use cartwheel::message::client::{BucketSize, BucketUsage, ErrorKind, HotKeys, HotKeysDescription, RequestError};
 use cartwheel::node::ShardId;
 use cartwheel::ring::Ring;
@@ -14,6 +14,7 @@ use cartwheel::time::Moment;
 use cartwheel::usage::{HotKeySketch, RateLimiter};
 use tokio::time::{Instant, sleep};
 
+use super::RequestLog;
 use crate::runtime::{Locked, Snapshot};
 
 const SAMPLE_TIME: Duration = Duration::from_secs(1);
@@ -24,6 +25,7 @@ const SAMPLES_MAX: usize = 4;
 pub struct BucketMeter {
     /// The last survey of the job in `background/bucket_sizes.rs`.
     pub sizes: Snapshot<BTreeMap<BucketId, BucketSize>>,
+    pub log: RequestLog,
     /// Shards share the tokens, so that one hot key can use the whole limit.
     limiters: Locked<BTreeMap<BucketId, RateLimiter>>,
     shards: Vec<Locked<ShardMeter>>,
@@ -38,13 +40,18 @@ struct ShardMeter {
 }
 
 impl BucketMeter {
-    pub fn new(shards: u16) -> Self {
+    pub fn new(shards: u16, log: RequestLog) -> Self {
         let shards = (0..shards).map(|_| Locked::default()).collect();
-        Self { sizes: Snapshot::default(), limiters: Locked::default(), shards }
+        Self { sizes: Snapshot::default(), log, limiters: Locked::default(), shards }
     }
 
     pub(super) fn count(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) {
-        self.shards[shard.index()].lock().count(bucket, request);
+        self.shards[shard.index()].lock().count(bucket, request.key(), request.is_write());
+    }
+
+    /// Counts a page of a query as a read of the key `partition_key/`.
+    pub fn count_query(&self, bucket: &Bucket, partition_key: &[u8]) {
+        self.shards[0].lock().count(bucket, &[partition_key, &[SORT_KEY_SEPARATOR]].concat(), false);
     }
 
     pub fn take_token(&self, bucket: &Bucket, now: Moment) -> Result<(), RequestError> {
@@ -120,12 +127,12 @@ impl BucketMeter {
 }
 
 impl ShardMeter {
-    fn count(&mut self, bucket: &Bucket, request: &KeyRequest) {
-        let (usage, is_write) = (self.buckets.entry(bucket.id).or_default(), request.is_write());
+    fn count(&mut self, bucket: &Bucket, key: &[u8], is_write: bool) {
+        let usage = self.buckets.entry(bucket.id).or_default();
         usage.reads += u64::from(!is_write);
         usage.writes += u64::from(is_write);
         for sketch in self.samples.iter().filter_map(Weak::upgrade) {
-            sketch.lock().count(bucket, request.key(), is_write);
+            sketch.lock().count(bucket, key, is_write);
         }
     }
 }

@@ -14,6 +14,7 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, Spa
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, Missed};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::Gossip;
+use cartwheel::message::client::RequestCosts;
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::encode;
 use cartwheel::message::replica::{Forwarded, ReplicaStored};
@@ -35,7 +36,7 @@ use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::{ClusterClock, MonitorHandle, RanksChanged};
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, RelayStore, ReplyTo, values_len};
-use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, Traced, micros, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
@@ -292,12 +293,30 @@ impl CoordinatorActor {
             && let Ok(bucket) = self.machine.ring_mut().bucket(request.key_request.bucket())
         {
             request.client.bucket = Some(bucket.id);
+            if request.client.is_native() {
+                request.client.begun = Some((now, request.key_request.kind(), request.key_request.key().clone()));
+            }
             self.parts.meter.count(self.parts.shard, bucket, &request.key_request);
             if !request.client.has_token {
                 self.parts.meter.take_token(bucket, now)?;
             }
         }
         Ok(())
+    }
+
+    fn log_if_slow(&mut self, reply_to: &ReplyTo, now: Moment) {
+        let log = &self.parts.meter.log;
+        if let Some((began, kind, key)) = &reply_to.begun
+            && log.is_slow(now.since(*began) + Duration::from_micros(reply_to.queued_us.into()))
+            && let Some(account) = reply_to.account()
+            && let Some(bucket) = reply_to.bucket.and_then(|id| self.machine.ring_mut().bucket_of(id))
+        {
+            let (queue_us, keys_us) = (reply_to.queued_us.into(), micros(now.since(*began)));
+            let costs = RequestCosts { queue_us, keys_us, records: 1, ..RequestCosts::default() };
+            let subject = Some((bucket.name.clone(), Some(key.clone())));
+            let name = || kind.entry().map_or("", |entry| entry.name).to_owned();
+            log.add("native", name, account, Traced { began: *began, subject, costs });
+        }
     }
 
     fn report(&self, now: Moment) {
@@ -318,7 +337,7 @@ impl CoordinatorActor {
 
     /// Executes the coordinator's effects. Batches are sent at the end of the burst.
     fn carry_out(&mut self, context: &mut Context<Self>) {
-        let mut effects = std::mem::take(&mut self.effects);
+        let (mut effects, mut now) = (std::mem::take(&mut self.effects), None);
         for effect in effects.drain(..) {
             step(Step::CoordinatorEffects);
             match effect {
@@ -332,6 +351,9 @@ impl CoordinatorActor {
                 Effect::Reply(reply_to, outcome) => {
                     if let (Err(error), Some(bucket)) = (&outcome, reply_to.bucket) {
                         self.parts.meter.count_error(self.parts.shard, bucket, error);
+                    }
+                    if reply_to.begun.is_some() {
+                        self.log_if_slow(&reply_to, *now.get_or_insert_with(|| self.parts.clock.now()));
                     }
                     self.quantum.note_reply(outcome.as_ref().map_or(0, values_len));
                     reply_to.reply_in(&mut self.forwarded, outcome);

@@ -8,6 +8,7 @@ mod peer_batches;
 mod replica;
 mod replica_replies;
 mod replica_slices;
+mod request_log;
 mod stats;
 mod unknown_buckets;
 
@@ -19,6 +20,7 @@ pub use large_records::LargeRecordMap;
 pub use replica::{ReplicaActor, ReplicaParts, Requester};
 pub(crate) use replica_slices::AtReplica;
 pub use replica_slices::{JoinClocks, RemoveDirtySlices};
+pub use request_log::RequestLog;
 pub use stats::PeerStates;
 pub use stats::ReplicaState;
 pub use stats::ShardStats;

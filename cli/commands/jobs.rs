@@ -115,7 +115,9 @@ fn as_text(members: &[NodeReply<JobsDescription>], shows_all: bool) -> String {
 /// Whether a job needs no attention: it always runs or is idle, and is neither paused nor throttled. The scrub's rate
 /// limit does not count, since the scrub has one by default.
 fn is_routine(job: &JobDescription) -> bool {
-    let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub | JobKind::Index);
+    let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub)
+        // The indexer has a total only during a backfill.
+        || job.kind == JobKind::Index && job.total == 0;
     let is_idle = job.state == JobState::Idle && job.waits_for.is_none();
     job.state != JobState::Paused && (job.limit.is_none() || job.kind == JobKind::Scrub) && (always_runs || is_idle)
 }

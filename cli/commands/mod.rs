@@ -32,6 +32,7 @@ mod ring;
 mod salvage;
 mod serve;
 mod set;
+mod slow;
 mod status;
 mod top;
 mod transact;
@@ -71,6 +72,7 @@ pub enum Command {
     Health(OnCluster<health::Health>),
     Status(OnCluster<status::Status>),
     Top(OnCluster<top::Top>),
+    Slow(OnCluster<slow::Slow>),
     Jobs(OnCluster<jobs::Jobs>),
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
@@ -113,6 +115,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Status(on) => on.command.run(&on.target, format),
         Command::Jobs(on) => on.command.run(&on.target, format),
         Command::Top(on) => on.command.run(&on.target, format),
+        Command::Slow(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),
         Command::Erase(on) => on.command.run(&on.target, format),

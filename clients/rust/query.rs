@@ -88,7 +88,7 @@ impl Query {
                 bytes += item.key.len() + item.got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
                 page.items.push(QueryItem { key: item.key, object: item.got.into() });
             }
-            if !is_progress || bytes >= QUERY_PAGE_BYTES {
+            if is_progress != Some(true) || bytes >= QUERY_PAGE_BYTES {
                 page.next = Some(next).filter(|next| !next.is_empty());
                 return Ok(page);
             }
@@ -101,9 +101,11 @@ impl Query {
         let owners = exchange.owners(&message.bucket, &message.partition_key);
         let lacks_progress = &exchange.settings.lacks_query_progress;
         loop {
-            message.accepts_progress = !lacks_progress.load(Relaxed);
+            message.accepts_progress = (!lacks_progress.load(Relaxed)).then_some(true);
             match exchange.ask_with_route(&*message, owners, false, time).await {
-                Err(Error::Refused { refusal: RequestError::Malformed { .. }, .. }) if message.accepts_progress => {
+                Err(Error::Refused { refusal: RequestError::Malformed { .. }, .. })
+                    if message.accepts_progress.is_some() =>
+                {
                     lacks_progress.store(true, Relaxed);
                 }
                 reply => return Ok(reply?.0),

@@ -82,8 +82,9 @@ impl Port {
         body::response(status, "text/plain; charset=utf-8", text + "\n")
     }
 
-    async fn call(&self, peer: &Peer, caller: Caller, head: &Parts, body: &[u8]) -> Result<Vec<u8>, Error> {
+    async fn call(&self, peer: &Peer, mut caller: Caller, head: &Parts, body: &[u8]) -> Result<Vec<u8>, Error> {
         let operation = operation_of(head);
+        self.gateway.begin_trace(&mut caller);
         let invocation = Invocation::of(&head.headers, caller.principal(), operation, body);
         let mut invocation = invocation.unwrap_or_else(|| Invocation::single(self.gateway.request_id()));
         // If this node has refused the earlier attempts without effect, the retry can run as a first attempt.
@@ -92,7 +93,9 @@ impl Port {
         }
         let region = Signature::of(head).map_or("us-east-1", |signature| signature.region);
         let session = Session::new(&self.gateway, &self.moved, caller, &*peer.has_left);
-        let reply = run(&ClusterStore { session, invocation, region }, operation, body).await;
+        let store = ClusterStore { session, invocation, region };
+        let reply = run(&store, operation, body).await;
+        self.gateway.end_trace(&store.session.caller, "dynamodb", || operation.to_owned());
         if reply.as_ref().is_err_and(has_had_no_effect) {
             self.refused.lock().note(invocation);
         }

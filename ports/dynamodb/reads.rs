@@ -55,7 +55,7 @@ impl Pages {
             reverse,
             cursor: Bytes::new(),
             limit,
-            accepts_progress: true,
+            accepts_progress: Some(true),
         };
         Self { next: if is_empty { None } else { Some(query) }, began: Instant::now() }
     }
@@ -86,6 +86,13 @@ fn grown(limit: u32) -> u32 {
 impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
     /// Returns the key attributes at which a query has run out of time.
     pub async fn run(mut self) -> Result<Option<Item>, RequestError> {
+        // The stored keys have hashes, and those of an index name no table.
+        let partition = match self.read.range {
+            Range::Query { partition: Value::Number(number), .. } => Some(number.to_string().into_bytes()),
+            Range::Query { partition, .. } => partition.key_bytes().map(Vec::from),
+            Range::Scan { .. } => None,
+        };
+        self.session.caller.trace.name(&self.bucket.name, partition.map(Bytes::from).as_ref());
         match (self.read.range, self.read.index) {
             (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await.map(|()| None),
             (Range::Query { partition, sort, is_reversed }, None) => self.query(partition, sort, is_reversed).await,

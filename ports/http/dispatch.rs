@@ -87,13 +87,14 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
         Box::pin(shared.wait_for_start()).await;
     }
     let gateway = shared.gateway()?;
-    let caller = peer.caller(gateway, &head.headers).await?;
+    let mut caller = peer.caller(gateway, &head.headers).await?;
+    gateway.begin_trace(&mut caller);
     authorize(gateway, &caller, kind, route.has_bucket().then_some(&bucket))?;
     let is_key_value = path.starts_with("/v1/");
     let handled = handler(Call {
         shared,
         gateway,
-        caller,
+        caller: caller.clone(),
         has_left: &*peer.has_left,
         head,
         body: Some(body),
@@ -101,6 +102,9 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
         key: key.into(),
     });
     let response = handled.await.unwrap_or_else(Problem::into_response);
+    gateway.end_trace(&caller, "http", || {
+        route.name.map_or_else(|| format!("{} {}", route.method, route.path), str::to_owned)
+    });
     Ok(if is_key_value { with_time(response, gateway.time()) } else { response })
 }
 

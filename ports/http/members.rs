@@ -20,7 +20,7 @@ use crate::call::Call;
 const PATIENCE: Duration = Duration::from_millis(1500);
 
 /// The reply of one member, or why there is none.
-#[derive(Serialize, JsonSchema)]
+#[derive(Clone, Serialize, JsonSchema)]
 #[schemars(rename = "NodeReplyOf{T}")]
 pub struct NodeReply<T> {
     node: NodeId,

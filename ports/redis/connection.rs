@@ -200,7 +200,7 @@ impl Connection<'_> {
             room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
         }
         self.session.flush().await;
-        self.session.publish();
+        self.session.end_batch();
         shrink_input(&mut self.input, &mut self.peak_input_len);
         if self.session.has_notifications() {
             // More notifications are pending. Let other connections run first.

@@ -67,7 +67,7 @@ pub fn settings(shared: &Shared, patterns: &[Bytes]) -> Result<Reply, Failure> {
         ("maxmemory", "0".to_owned()),
         ("maxmemory-policy", "noeviction".to_owned()),
         ("save", String::new()),
-        ("slowlog-log-slower-than", "-1".to_owned()),
+        ("slowlog-log-slower-than", shared.gateway.slow_after().as_micros().to_string()),
         ("timeout", "0".to_owned()),
     ];
     let patterns: Vec<_> =

@@ -54,9 +54,9 @@ pub struct ReplicaQueried {
     pub entries: Vec<QueryEntry>,
     /// Whether the range has no further keys.
     pub is_whole: bool,
-    /// The first dead ranges, in ascending order.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only as the last field.
-    pub dead: Vec<KeyRange>,
+    /// The first dead ranges, in ascending order; `None` without any.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub dead: Option<Vec<KeyRange>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

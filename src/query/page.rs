@@ -92,7 +92,7 @@ impl QueryPage {
             items: Vec::new(),
             bytes: 0,
             rounds: 0,
-            accepts_progress: query.accepts_progress,
+            accepts_progress: query.accepts_progress == Some(true),
             pending: VecDeque::new(),
             round_end: None,
             last_key: Bytes::new(),
@@ -260,9 +260,14 @@ impl QueryPage {
         self.range.0 >= self.range.1
     }
 
+    /// The number of keys so far with a value, and without one.
+    pub fn keys_taken(&self) -> (usize, usize) {
+        (self.items.len(), self.absent)
+    }
+
     pub fn finish(self) -> Queried {
         let is_progress = self.accepts_progress && !self.is_full() && !self.is_last();
         let next = if self.is_last() { Bytes::new() } else { self.last_key };
-        Queried { items: self.items, next, is_progress }
+        Queried { items: self.items, next, is_progress: is_progress.then_some(true) }
     }
 }

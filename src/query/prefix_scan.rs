@@ -63,7 +63,7 @@ impl PrefixScan {
             reverse: *reverse,
             cursor: Bytes::new(),
             limit: *limit,
-            accepts_progress: false,
+            accepts_progress: None,
         })
     }
 
@@ -125,8 +125,7 @@ mod tests {
             let got =
                 Got { values: Vec::new(), context: Bytes::new(), explain: None, from_fallbacks: false, version: None };
             let item = |key: &Bytes| QueriedItem { key: [b"p/", &key[..]].concat().into(), got: got.clone() };
-            let page =
-                page.finish(Queried { items: keys.iter().take(2).map(item).collect(), next, is_progress: false });
+            let page = page.finish(Queried { items: keys.iter().take(2).map(item).collect(), next, is_progress: None });
             names.extend(page.keys.iter().chain(&page.prefixes).map(|name| name.escape_ascii().to_string()));
             if page.next.is_empty() {
                 return names;

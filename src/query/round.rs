@@ -268,6 +268,7 @@ fn tombstone_in(record: &Bytes) -> Option<Record> {
 }
 
 fn is_dead_in(reply: &ReplicaQueried, key: &Bytes) -> bool {
-    let next = reply.dead.partition_point(|(_, until)| until <= key);
-    reply.dead.get(next).is_some_and(|(from, _)| from <= key)
+    let dead = reply.dead.as_deref().unwrap_or_default();
+    let next = dead.partition_point(|(_, until)| until <= key);
+    dead.get(next).is_some_and(|(from, _)| from <= key)
 }

@@ -414,11 +414,11 @@ impl<A: Clone> Pipeline<A> {
         let Some(batch) = self.batches.remove(&ticket) else {
             return Vec::new();
         };
+        // Before any reply: a query must not skip an acknowledged write.
+        self.update_dead_ranges(&batch);
         self.unwritten_bytes -= batch.bytes;
         self.feed.committed(ticket);
         self.clocks.committed(batch.clocks, batch.is_synced);
-        // Before any reply: a query must not skip an acknowledged write.
-        self.update_dead_ranges(&batch);
         for key in &batch.keys {
             self.overlay.written(key, ticket);
         }

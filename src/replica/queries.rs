@@ -172,7 +172,7 @@ impl<A: Clone> Replica<A> {
             clock: terms.clock,
             entries,
             is_whole,
-            dead,
+            dead: (!dead.is_empty()).then_some(dead),
         })
     }
 

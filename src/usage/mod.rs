@@ -1,4 +1,4 @@
-//! The use that clients make of a node and its buckets: memory, sizes, rate limits, space and hot keys.
+//! The use that clients make of a node and its buckets: memory, sizes, rate limits, space, hot keys and slow requests.
 
 mod client_memory;
 mod counts;
@@ -11,6 +11,7 @@ mod quantum;
 mod size_check;
 mod size_survey;
 mod sizes;
+mod slow_log;
 
 pub use client_memory::{Holder, MemoryLedger};
 pub use counts::{LargeRecords, Size};
@@ -24,3 +25,4 @@ pub use quantum::Quantum;
 pub use size_check::LiveLen;
 pub use size_survey::SizeSurvey;
 pub use sizes::Sizes;
+pub use slow_log::SlowLog;

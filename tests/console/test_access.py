@@ -8,6 +8,7 @@ PAGES = [
     ("Nodes", "node-1", "Uptime"),
     ("Ring", "Owners", "100 %"),
     ("Jobs", "Anti-entropy", "node-1"),
+    ("Slow", "Slow requests", "for 15 minutes"),
     ("Buckets", "Buckets", "default"),
     ("Keys", "Keys", "Next page"),
     ("Overview", "Ring", "256"),

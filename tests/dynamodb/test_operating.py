@@ -335,6 +335,9 @@ def test_a_new_index_is_not_backfilled_while_the_job_is_paused(run, cluster, cli
         )
         time.sleep(3)
         assert status() == "CREATING"
+        nodes = json.loads(run("jobs", "-o", "json"))
+        backfills = [job for node in nodes for job in node["reply"]["jobs"] if job["kind"] == "Index" and job["total"]]
+        assert backfills and all(job["done"] == 0 for job in backfills)
     finally:
         run("jobs", "resume", "index")
     eventually(lambda: status() == "ACTIVE")

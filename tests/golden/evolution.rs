@@ -36,7 +36,8 @@ fn with_field(example: &Example, field: Value) -> Option<Bytes> {
         Value::Array(fields)
             if entry.encoding == Encoding::Array && !(example.part == Part::Reply && entry.path == Path::Batch) =>
         {
-            fields.push(field)
+            // The example may have left out its last field, for which nil stands.
+            fields.extend([Value::Nil, field])
         }
         _ => return None,
     }

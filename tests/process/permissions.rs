@@ -9,10 +9,11 @@ use std::os::unix::fs::PermissionsExt;
 use bytes::Bytes;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketKey, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, GetSnapshot,
-    ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, Transact, TransactItem, Watch,
+    ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, SlowRequest, SlowRequests,
+    SlowRequestsDescription, Transact, TransactItem, Watch,
 };
 use cartwheel::message::hello::PeerKind;
-use cartwheel::message::{Path, Sender, TABLE, decode_value, encode};
+use cartwheel::message::{Message, Path, Sender, TABLE, decode_value, encode};
 use cartwheel_client::{BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit};
 
 use crate::http::{address_of, basic, send};
@@ -31,7 +32,7 @@ const USERS: [(&str, Option<(Role, &str)>); 6] = [
 fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
-        | "BucketSizes" | "Survey" | "Ping" => "monitor",
+        | "BucketSizes" | "Survey" | "Ping" | "SlowRequests" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
@@ -152,6 +153,48 @@ async fn every_message_and_every_http_route_checks_permissions() {
         log.lines().any(|line| line.contains("audit") && line.contains("user=reader") && line.contains("LayoutCommit")),
         "{log}"
     );
+}
+
+#[tokio::test]
+async fn the_slow_log_shows_a_key_only_to_its_readers_and_a_user_only_to_that_user_and_admins() {
+    let secure = with_users().await;
+    let (endpoint, ask) = (secure.cluster.endpoint(1), SlowRequests {});
+    let over_tcp = async |user| {
+        let mut raw = Raw::open(&secure.tls, &endpoint).await;
+        raw.hello(client(), Some(user)).await.unwrap();
+        let log: SlowRequestsDescription =
+            decode_value(&raw.ask(SlowRequests::KIND, encode(&ask)).await.unwrap()).unwrap();
+        log.requests
+    };
+    let mut writer = Raw::open(&secure.tls, &endpoint).await;
+    writer.hello(client(), Some("writer")).await.unwrap();
+    // A batch of a thousand puts of one key takes longer than `repair.slow_request_ms`.
+    let put: Put = decode_value(&body_of("Put")).unwrap();
+    for round in 0.. {
+        let items = (0..1000).map(|number| Put { request: RequestId::new(round * 1000 + number + 2), ..put.clone() });
+        writer.ask(PutBatch::KIND, encode(&PutBatch { items: items.collect() })).await.unwrap();
+        if !over_tcp("root").await.is_empty() {
+            break;
+        }
+        assert!(round < 100, "no put was slow");
+    }
+    for (user, sees_key, sees_user) in [
+        ("monitor", false, false),
+        ("elsewhere", false, false),
+        ("reader", true, false),
+        ("writer", true, true),
+        ("root", true, true),
+    ] {
+        let login = basic(user, PASSWORD);
+        let members = send(&secure.tls, &address_of(&endpoint), "GET /api/v1/slow", &[&login], b"").await.json();
+        let over_http: Vec<SlowRequest> = serde_json::from_value(members[0]["reply"]["requests"].clone()).unwrap();
+        for requests in [over_tcp(user).await, over_http] {
+            let SlowRequest { port, operation, bucket, key, user: sender, address, .. } = &requests[0];
+            assert_eq!([port, operation, bucket], ["native", "Put", "default"]);
+            assert_eq!(key.as_deref(), sees_key.then_some("key"), "{user}");
+            assert_eq!((sender.as_deref(), address.is_some()), (sees_user.then_some("writer"), sees_user), "{user}");
+        }
+    }
 }
 
 async fn check_messages(secure: &Secure) {

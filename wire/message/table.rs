@@ -18,6 +18,7 @@ macro_rules! with_messages {
                 1 Hello => Welcome: Anyone Handshake Map Read Open 1;
                 13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup 3;
                 14 Erase => Erasure: Client Cold Map Write Admin 3;
+                15 SlowRequests => SlowRequestsDescription: Anyone Cold Map Read Monitor 3;
                 16 Get => Got: Client Hot Array Read Read 1;
                 17 Put => PutDone: Client Hot Array Write Write 1;
                 18 Delete => Deleted: Client Hot Array Write Write 1;

@@ -7,7 +7,7 @@ use cartwheel::auth::{Audited, Principal};
 use cartwheel::message::client::RequestError;
 use cartwheel::usage::Holder;
 
-use crate::runtime::{Account, ClientMemory};
+use crate::runtime::{Account, ClientMemory, Trace};
 
 /// The most characters of an error in the audit log. An error may quote an argument of any length.
 const OUTCOME_LEN_MAX: usize = 1024;
@@ -19,6 +19,8 @@ pub struct Caller {
     account: Arc<Account>,
     /// Whether the node itself is the caller, and so may write the buckets of the nodes.
     pub(super) is_node: bool,
+    /// The request in progress, for the slow log.
+    pub trace: Trace,
 }
 
 impl Caller {
@@ -27,7 +29,7 @@ impl Caller {
         if let Principal::User { name, .. } = &principal {
             holders.push(Holder::User(name.clone()));
         }
-        Self { principal, address, account: memory.open(holders), is_node: false }
+        Self { principal, address, account: memory.open(holders), is_node: false, trace: Trace::default() }
     }
 
     pub fn principal(&self) -> &Principal {
@@ -46,6 +48,7 @@ impl Caller {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             account: Arc::default(),
             is_node: false,
+            trace: Trace::default(),
         }
     }
 

@@ -246,6 +246,10 @@ impl Transactions {
         let shards = &self.steps.shards;
         // End before the handler's timeout, whose error could not say whether a commit was sent.
         let deadline = shards.clock.now().after(envelope.wait - envelope.wait / 10);
+        if let Some(first) = items.first() {
+            envelope.trace.name(&first.bucket, Some(&first.key));
+            envelope.trace.count(|costs| costs.records += items.len() as u64);
+        }
         let principal = envelope.authority.map_or(Principal::Anonymous, |authority| authority.principal);
         Plan::check_len(items.len())?;
         for item in &items {

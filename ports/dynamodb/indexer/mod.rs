@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::background::JobProgress;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::LaggingIndexes;
 use cartwheel::ring::Ring;
@@ -86,6 +87,8 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
     let gateway = session.gateway;
     let mut schedule = Schedule::default();
     let mut resting = BTreeMap::<BucketId, IndexerProgress>::new();
+    // The items that the backfill of each table has read.
+    let mut backfilled = BTreeMap::<BucketId, u64>::new();
     let mut visits = FuturesUnordered::new();
     let mut ring = gateway.ring();
     let mut assign_at = clock.now();
@@ -101,6 +104,9 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
             resting.retain(|table, _| tables.contains_key(table));
             schedule.assign(&tables, now);
             publish(gateway, &ring, &schedule, now);
+            tables.retain(|table, _| is_backfilling(&ring, *table));
+            backfilled.retain(|table, _| tables.contains_key(table));
+            gateway.set_indexer_progress(backfill_progress(gateway, &ring, tables.into_keys(), &backfilled));
         }
         while visits.len() < VISITS_AT_ONCE
             && let Some((table, sweeps)) = schedule.begin(now)
@@ -111,6 +117,9 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
         tokio::select! {
             biased;
             Some((table, outcome, progress)) = visits.next() => {
+                if is_backfilling(&ring, table) {
+                    backfilled.insert(table, progress.items_read);
+                }
                 resting.insert(table, progress);
                 schedule.end(table, outcome, clock.now());
             }
@@ -134,6 +143,26 @@ fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
         }
     }
     tables
+}
+
+fn is_backfilling(ring: &Ring, table: BucketId) -> bool {
+    ring.bucket_of(table).and_then(|bucket| bucket.table.as_ref()).is_some_and(|schema| schema.is_backfilling())
+}
+
+/// An estimate: a table's size is up to a minute old, and a node that takes a backfill over counts from zero.
+fn backfill_progress(
+    gateway: &Gateway,
+    ring: &Ring,
+    tables: impl Iterator<Item = BucketId>,
+    backfilled: &BTreeMap<BucketId, u64>,
+) -> JobProgress {
+    let mut progress = JobProgress::default();
+    for bucket in tables.filter_map(|table| ring.bucket_of(table)) {
+        let (done, (items, _bytes)) = (backfilled.get(&bucket.id).copied().unwrap_or(0), gateway.size_of(bucket));
+        progress.done += done;
+        progress.total += items.max(done + 1);
+    }
+    progress
 }
 
 /// Writes the index lag and the lagging tables into the node's statistics.

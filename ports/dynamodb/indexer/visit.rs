@@ -39,11 +39,19 @@ pub struct IndexerProgress {
     began: Instant,
     store_at: Instant,
     sweep_cursor: Bytes,
+    /// The items that this node has read since `began`.
+    pub items_read: u64,
 }
 
 impl Default for IndexerProgress {
     fn default() -> Self {
-        Self { position: None, began: Instant::now(), store_at: Instant::now(), sweep_cursor: Bytes::new() }
+        Self {
+            position: None,
+            began: Instant::now(),
+            store_at: Instant::now(),
+            sweep_cursor: Bytes::new(),
+            items_read: 0,
+        }
     }
 }
 
@@ -114,6 +122,7 @@ impl Visit<'_> {
         self.derive_expiries(&watched.events).await?;
         // The cursor advances only after the page is indexed, so a failure reads the page again.
         position.cursor = watched.cursor;
+        self.progress.items_read += watched.events.len() as u64;
         self.progress.position = Some(position.clone());
         if watched.is_caught_up
             && let Some(revised) = self.end_backfills().await?
@@ -145,6 +154,7 @@ impl Visit<'_> {
             Some(position) if position.serves(&self.table.schema) => Ok(position.clone()),
             _ => {
                 self.progress.began = Instant::now();
+                self.progress.items_read = 0;
                 Ok(Position::start(&self.table.schema))
             }
         }

@@ -109,6 +109,7 @@ const FEEDS = {
   buckets: { path: "/api/v1/buckets", everyMs: 5000 },
   sizes: { path: "/api/v1/buckets/sizes", everyMs: 30000 },
   repair: { path: "/api/v1/repair", everyMs: 5000 },
+  slow: { path: "/api/v1/slow", everyMs: 5000 },
   layouts: { path: "/api/v1/cluster/history", everyMs: 5000 },
 };
 

@@ -64,7 +64,9 @@ function jobTable(jobs) {
 /** The jobs that an operator waits for, or has paused. */
 export function activeJobs({ jobs }) {
   if (!jobs) return empty("Loading…");
-  const matters = ({ kind, state }) => (ROUTINE.includes(kind) ? state === "Paused" : state !== "Idle");
+  // The indexer has a total only during a backfill.
+  const isRoutine = ({ kind, total }) => ROUTINE.includes(kind) && !(kind === "Index" && total > 0);
+  const matters = (job) => (isRoutine(job) ? job.state === "Paused" : job.state !== "Idle");
   const active = gather(jobs, jobsOf).filter(matters);
   return active.length ? jobTable(active) : empty("No rebuild, rebalance, cleanup or hinted handoff is running.");
 }

@@ -9,6 +9,7 @@ import { ChangeView, KeyExplorer } from "./keys.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage, verdictOf } from "./overview.js";
 import { ringPage } from "./ring.js";
+import { slowPage } from "./slow.js";
 
 // A round that waits for a frozen member takes two seconds; data much older than that is not live.
 const STALE_MS = 4000;
@@ -20,6 +21,7 @@ const PAGES = [
   { name: "nodes", title: "Nodes", draw: nodesPage, feeds: [] },
   { name: "ring", title: "Ring", draw: ringPage, feeds: ["ring", "layouts"] },
   { name: "jobs", title: "Jobs", draw: jobsPage, feeds: ["jobs", "repair"] },
+  { name: "slow", title: "Slow", draw: slowPage, feeds: ["slow"] },
   { name: "buckets", title: "Buckets", draw: bucketsWithChanges, feeds: ["sizes"] },
   { name: "keys", title: "Keys", draw: (state, bucket) => state.explorer.page(state, bucket), feeds: [] },
 ];

@@ -62,6 +62,11 @@ impl NodePage<'_> {
             "1 while a restore is unfinished, and requests for data are refused.",
             node_stats.is_restoring,
         );
+        let pages = ["query", "scan", "list"].map(|kind| {
+            let counters = node_stats.pages.get(kind).copied().unwrap_or_default();
+            (vec![("kind", kind.to_owned())], Value::seconds(&counters))
+        });
+        self.add("page_duration_seconds", "Time for a page of a query, a scan or a listing.", Histogram, pages);
         let help = "When the last complete backup of the cluster has ended; zero before the first.";
         self.gauge("last_backup_timestamp_seconds", help, node_stats.last_backup_ms as f64 / 1000.0);
         let help = "Anti-entropy has proven that the node has every write that the other owners had this long ago.";

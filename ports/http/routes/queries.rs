@@ -65,7 +65,7 @@ async fn query(call: Call<'_>) -> Result<Response, Problem> {
         reverse: range.reverse,
         cursor: decoded(&BASE64_URL_SAFE_NO_PAD, range.cursor.as_bytes(), "the cursor")?,
         limit: range.limit.unwrap_or(LIMIT_DEFAULT),
-        accepts_progress: false,
+        accepts_progress: None,
     };
     let Queried { items, next, .. } = call.ask(&query).await?;
     let items = Vec::from_iter(items.into_iter().map(|item| VersionedValues::new(&item.key, item.got)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel::message::client::{ALL_BUCKETS, Role};
+use cartwheel::message::client::{ALL_BUCKETS, Role, SlowRequest};
 use cartwheel_redis::{Failure, Reply, is, printable, time_reply};
 
 use super::{NO_LOGIN, Session};
@@ -77,16 +77,27 @@ impl Session<'_> {
                 Reply::count(self.kill(&[filters, default].concat())?)
             }
             ("config", "get", [_, ..]) => describe::settings(self.shared, arguments)?,
-            // Both logs are off, as `CONFIG GET` says. The node's own log has the slow requests.
-            ("latency", "latest", []) | ("slowlog", "get", [] | [_]) => Reply::Array(Vec::new()),
+            ("latency", "latest", []) => Reply::Array(Vec::new()),
             ("latency", "histogram", _) => Reply::Map(Vec::new()),
-            ("slowlog", "len", []) => Reply::Integer(0),
+            ("slowlog", "get", [] | [_]) => {
+                let count = arguments.first().map_or(Ok(10), |count| printable(count).parse::<i64>());
+                let count = count.ok().filter(|count| *count >= -1);
+                let count = count.ok_or("ERR count should be greater than or equal to -1")?;
+                let requests = self.slow_requests()?.into_iter().take(usize::try_from(count).unwrap_or(usize::MAX));
+                Reply::Array(requests.map(slow_entry).collect())
+            }
+            ("slowlog", "len", []) => Reply::count(self.slow_requests()?.len()),
             ("command", lower, _) => match describe::commands(lower, arguments) {
                 Some(reply) => reply,
                 None => return Err(self.unknown_subcommand(name, subcommand)),
             },
             _ => return Err(self.unknown_subcommand(name, subcommand)),
         })
+    }
+
+    /// Those of all ports of this node, since each slows the others.
+    fn slow_requests(&self) -> Result<Vec<SlowRequest>, Failure> {
+        Ok(self.shared.gateway.slow_requests(self.caller.as_ref().ok_or(NO_LOGIN)?).requests)
     }
 
     pub(super) fn unknown_subcommand(&self, name: &str, subcommand: &str) -> Failure {
@@ -130,4 +141,17 @@ impl Session<'_> {
         self.client.state.lock().name = String::from_utf8_lossy(name).into_owned();
         Ok(())
     }
+}
+
+/// An entry of `SLOWLOG GET`: id, time, microseconds, the command's words, and the client's address and name.
+fn slow_entry(request: SlowRequest) -> Reply {
+    let SlowRequest { id, time_ms, duration_us, port, operation, bucket, key, user, address, .. } = request;
+    let mut words = vec![Reply::text(operation)];
+    words.extend(key.map(Reply::text));
+    words.push(Reply::text(format!("({port} port, bucket {bucket})")));
+    let mut entry = Vec::from([id, time_ms / 1000, duration_us].map(|number| Reply::Integer(number as i64)));
+    // Clients split the address at its last colon, and the log has no TCP port.
+    let address = format!("{}:0", address.unwrap_or("?".to_owned()));
+    entry.extend([Reply::Array(words), Reply::text(address), Reply::text(user.unwrap_or_default())]);
+    Reply::Array(entry)
 }

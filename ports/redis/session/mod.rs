@@ -182,6 +182,20 @@ impl<'a> Session<'a> {
 
     pub fn begin_batch(&mut self) {
         self.deadline = Instant::now() + TIMEOUT;
+        if let Some(caller) = &mut self.caller {
+            self.shared.gateway.begin_trace(caller);
+        }
+    }
+
+    /// The commands of a batch run together, so the slow log has the batch, by the name of its last command.
+    pub fn end_batch(&mut self) {
+        if let Some(caller) = &self.caller {
+            self.shared.gateway.end_trace(caller, "redis", || match self.commands.len() {
+                0 | 1 => self.last_command.to_ascii_uppercase(),
+                count => format!("{} (last of {count} commands)", self.last_command.to_ascii_uppercase()),
+            });
+        }
+        self.publish();
     }
 
     /// Whether the batch must run before it takes another command. This bounds the memory for the commands, and for the

@@ -114,7 +114,8 @@ fn expired_keys_are_got_in_growing_batches() {
 fn a_page_that_runs_out_of_time_behind_tombstones_is_progress_or_an_error_that_names_them() {
     let (owners, wait) = (with_tombstones(ConflictRule::Linearizable, 100), Duration::from_secs(8));
     for accepts_progress in [false, true] {
-        let mut page = QueryPage::begin(&owners.ring, Query { accepts_progress, ..query(3) }, 16).unwrap();
+        let mut page =
+            QueryPage::begin(&owners.ring, Query { accepts_progress: Some(accepts_progress), ..query(3) }, 16).unwrap();
         assert_eq!(page.is_out_of_time(wait, wait), Ok(false), "no progress yet");
         let round = page.next_round(&owners.ring, NodeId(1)).unwrap().unwrap();
         page.add_round(owners.ask(round));
@@ -122,7 +123,7 @@ fn a_page_that_runs_out_of_time_behind_tombstones_is_progress_or_an_error_that_n
         assert_eq!(page.is_out_of_time(Duration::from_secs(4), wait), Ok(accepts_progress));
         if accepts_progress {
             let progress = page.finish();
-            assert_eq!((items(&progress), progress.is_progress), (vec!["p/a=1".to_owned()], true));
+            assert_eq!((items(&progress), progress.is_progress), (vec!["p/a=1".to_owned()], Some(true)));
             assert_eq!(progress.next, "p/m001");
         } else {
             let error = page.is_out_of_time(Duration::from_secs(7), wait).unwrap_err();

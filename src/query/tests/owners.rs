@@ -169,7 +169,7 @@ impl Owners {
             clock: self.clock.clone(),
             entries,
             is_whole,
-            dead,
+            dead: Some(dead),
         }
     }
 

@@ -4,7 +4,8 @@ use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    DatabaseEdit, HotKey, HotKeys, HotKeysDescription,
+    DatabaseEdit, HotKey, HotKeys, HotKeysDescription, RequestCosts, SlowRequest, SlowRequests,
+    SlowRequestsDescription,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
@@ -41,9 +42,26 @@ pub fn examples() -> Vec<Example> {
                 keys: vec![HotKey { bucket: "carts".to_owned(), key: "cart:ada".into(), reads: 90, writes: 7 }],
             },
         ),
+        request("all", SlowRequests {}),
+        reply::<SlowRequests>("a query", SlowRequestsDescription { slow_after_ms: 20, requests: vec![slow_query()] }),
         request("all", BucketSizes {}),
         reply::<BucketSizes>("one bucket", vec![BucketSize { name: "carts".to_owned(), keys: 1200, bytes: 150_000 }]),
     ]
+}
+
+fn slow_query() -> SlowRequest {
+    SlowRequest {
+        id: 7,
+        time_ms: 1_800_000_000_000,
+        port: "dynamodb".to_owned(),
+        operation: "Query".to_owned(),
+        user: Some("shop".to_owned()),
+        address: Some("192.0.2.7".to_owned()),
+        bucket: "jobs".to_owned(),
+        key: Some("pending".to_owned()),
+        duration_us: 180_000,
+        costs: RequestCosts { ranges_us: 179_000, records: 20_001, tombstones: 20_000, ..RequestCosts::default() },
+    }
 }
 
 fn change(change: BucketEdit) -> BucketChange {

@@ -49,10 +49,10 @@ fn of_clients() -> Vec<Example> {
     vec![
         request("all items", all.clone()),
         request("with every bound", bounded),
-        reply::<Query>("two items with more behind them", Queried { items, next: "next".into(), is_progress: false }),
+        reply::<Query>("two items with more behind them", Queried { items, next: "next".into(), is_progress: None }),
         reply::<Query>("an empty last page", Queried::default()),
-        request("that accepts progress", Query { accepts_progress: true, ..all }),
-        reply::<Query>("progress", Queried { items: Vec::new(), next: "next".into(), is_progress: true }),
+        request("that accepts progress", Query { accepts_progress: Some(true), ..all }),
+        reply::<Query>("progress", Queried { items: Vec::new(), next: "next".into(), is_progress: Some(true) }),
     ]
 }
 
@@ -84,7 +84,7 @@ fn of_nodes() -> Vec<Example> {
             QueryEntry { key: "alice/order-7".into(), state: None, record: Bytes::new() },
         ],
         is_whole: true,
-        dead: Vec::new(),
+        dead: None,
     };
     let dead = vec![("alice/".into(), "alice/order-3".into())];
     let tombstones = vec![("alice/order-2".into(), 4)];
@@ -95,7 +95,7 @@ fn of_nodes() -> Vec<Example> {
         reply::<ReplicaQuery>("a record, and a corrupt one", queried.clone()),
         request("that skips", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Skip), ..query.clone() }),
         request("that reports", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Report), ..query }),
-        reply::<ReplicaQuery>("with a dead range", ReplicaQueried { dead, ..queried }),
+        reply::<ReplicaQuery>("with a dead range", ReplicaQueried { dead: Some(dead), ..queried }),
         request("one tombstone", confirm),
         reply::<TombstonesConfirm>("done", ()),
     ]

@@ -21,6 +21,8 @@ pub struct Field {
     pub of: String,
     /// Whether a map may lack the field: the row calls it optional, and it may be nil or is said to be left out.
     pub may_be_absent: bool,
+    /// Whether an array may lack the field, as its last one: the row says that it is left out.
+    pub is_left_out: bool,
 }
 
 /// One row of an enum's table; the payload is empty for none.
@@ -88,6 +90,14 @@ impl Schema {
     /// Fields without names are a tuple, which is always an array.
     fn check_fields(&self, value: &Value, fields: &[Field]) -> Result<(), String> {
         if !self.has_names || fields.iter().all(|field| field.name.is_empty()) {
+            let fields = match fields {
+                [rest @ .., last]
+                    if last.is_left_out && value.as_array().is_some_and(|all| all.len() == rest.len()) =>
+                {
+                    rest
+                }
+                all => all,
+            };
             return self.check_list(value, fields.iter().map(|field| &*field.of));
         }
         let entries = value.as_map().ok_or_else(|| format!("{value} is not a map"))?;
@@ -154,6 +164,7 @@ fn fields(lines: &[&str]) -> Vec<Field> {
     let field = |row: Vec<String>| Field {
         name: row[0].clone(),
         of: row[1].clone(),
+        is_left_out: row.get(2).is_some_and(|meaning| meaning.contains("left out")),
         may_be_absent: row.get(2).is_some_and(|meaning| {
             meaning.starts_with("optional:") && (row[1].ends_with(" or nil") || meaning.contains("left out"))
         }),
@@ -178,7 +189,9 @@ fn generic(name: &str) -> (String, &str) {
 /// The types of a list, with or without names before them.
 fn fields_of(list: &str) -> Vec<Field> {
     let parts = list.split(", ").map(|part| part.split_once(": ").unwrap_or(("", part)));
-    parts.map(|(name, of)| Field { name: name.to_owned(), of: of.to_owned(), may_be_absent: false }).collect()
+    parts
+        .map(|(name, of)| Field { name: name.to_owned(), of: of.to_owned(), may_be_absent: false, is_left_out: false })
+        .collect()
 }
 
 /// The name of a variant and its payload.

@@ -18,7 +18,8 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::client::{
     BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, MemberStatus,
-    MetadataExport, RecordMerge, RestoreBegin, RestoreEnd, Survey, TlsStatus,
+    MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest, SlowRequests,
+    SlowRequestsDescription, Survey, TlsStatus,
 };
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
@@ -152,6 +153,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     ];
     shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
     shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription]);
+    shapes.extend(shapes![SlowRequests, SlowRequestsDescription, SlowRequest, RequestCosts]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.extend(shapes![Growth, Ping, Pong]);

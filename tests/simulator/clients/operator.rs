@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Founding, HotKeys, JobChange, MetadataExport, SliceLeaves, SliceRead, Survey};
+use cartwheel::message::client::{
+    Founding, HotKeys, JobChange, MetadataExport, SliceLeaves, SliceRead, SlowRequests, Survey,
+};
 use cartwheel_client::Client;
 use futures::future::{OptionFuture, join, join_all};
 
@@ -216,7 +218,8 @@ async fn inspect(cluster: &Cluster, client: &Client) {
         bucket.locate("key-0"),
         bucket.tombstone("key-0"),
         client.ask(&Founding {}),
-        client.ask(&HotKeys { bucket: None })
+        client.ask(&HotKeys { bucket: None }),
+        client.ask(&SlowRequests {})
     );
     let _ = futures::join!(client.ask(&MetadataExport {}), client.ask(&read), client.ask(&leaves));
     cluster.happened("command: inspection");

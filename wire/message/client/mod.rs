@@ -13,6 +13,7 @@ mod jobs;
 mod list;
 mod query;
 mod repair;
+mod slow;
 mod status;
 mod transaction;
 mod usage;
@@ -44,6 +45,7 @@ pub use list::{List, Listed, Scan, Scanned};
 pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};
+pub use slow::{RequestCosts, SlowRequest, SlowRequests, SlowRequestsDescription};
 pub use status::{
     ClockStatus, ExtensionState, ExtensionStatus, LaggingIndexes, LargeCollection, Locate, Located, MemberDescription,
     MemberStatus, PeerStatus, RebuildStatus, RedisStatus, Ring, RingDescription, ShardStatus, Status,

@@ -24,9 +24,9 @@ pub struct Query {
     pub cursor: Bytes,
     /// The most items, from 1 to [`LIST_LIMIT_MAX`](crate::limits::LIST_LIMIT_MAX).
     pub limit: u32,
-    /// True to get a short page with a cursor, and no error, if the time runs out behind deleted or expired keys.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only as the last field.
-    pub accepts_progress: bool,
+    /// `Some(true)` to get a short page with a cursor, and no error, if the time runs out behind deleted or expired keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub accepts_progress: Option<bool>,
 }
 
 /// One page of a query. It has `limit` items, or [`QUERY_PAGE_BYTES`](crate::limits::QUERY_PAGE_BYTES), or is the last,
@@ -37,9 +37,9 @@ pub struct Queried {
     pub items: Vec<QueriedItem>,
     /// The cursor of the next page, which may have no items; empty if this page is the last.
     pub next: Bytes,
-    /// Whether the time has run out before the page was full. Only for a query that accepts progress.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only as the last field.
-    pub is_progress: bool,
+    /// `Some(true)` if the time has run out before the page was full. Only for a query that accepts progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub is_progress: Option<bool>,
 }
 
 /// A key that has a value.

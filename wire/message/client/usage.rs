@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BucketUsage {
     pub name: String,
-    /// Gets, including failed ones.
+    /// Gets and pages of queries, including failed ones.
     pub reads: u64,
     /// Puts and deletes, including failed ones.
     pub writes: u64,

@@ -1,0 +1,58 @@
+//! The slow log of this node, and the latencies of the pages that it serves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::counters::LatencyCounters;
+use cartwheel::message::client::{SlowRequest, SlowRequestsDescription};
+use cartwheel::time::Moment;
+use cartwheel::usage::SlowLog;
+
+use crate::runtime::{Account, Clock, Locked, Traced};
+
+pub struct RequestLog {
+    clock: Arc<dyn Clock>,
+    pub(crate) slow_after: Duration,
+    slow: Locked<SlowLog>,
+    /// By the kind of the page: `query`, `scan` or `list`.
+    pub(crate) pages: Locked<BTreeMap<&'static str, LatencyCounters>>,
+}
+
+impl RequestLog {
+    pub fn new(clock: Arc<dyn Clock>, slow_after: Duration) -> Self {
+        Self { clock, slow_after, slow: Locked::default(), pages: Locked::default() }
+    }
+
+    pub(crate) fn is_slow(&self, duration: Duration) -> bool {
+        duration > self.slow_after
+    }
+
+    /// Logs a request that has ended, if it was slow and has used data. `client` is the account of its connection.
+    pub(crate) fn add(&self, port: &str, operation: impl FnOnce() -> String, client: &Account, traced: Traced) {
+        let now = self.clock.now();
+        let duration = now.since(traced.began) + Duration::from_micros(traced.costs.queue_us);
+        if self.is_slow(duration)
+            && let Some((bucket, key)) = traced.subject
+        {
+            self.slow.lock().add(now, duration, || SlowRequest {
+                time_ms: self.clock.wall().0,
+                port: port.to_owned(),
+                operation: operation(),
+                user: client.user().map(str::to_owned),
+                address: client.address().map(|address| address.to_string()),
+                // A request may name a bucket that does not exist, at any length.
+                bucket: SlowLog::shown_key(bucket.as_bytes()),
+                key: key.map(|key| SlowLog::shown_key(&key)),
+                costs: traced.costs,
+                ..SlowRequest::default()
+            });
+        }
+    }
+
+    /// With all keys and users: see [`SlowLog::redact`].
+    pub(crate) fn describe(&self, now: Moment) -> SlowRequestsDescription {
+        let slow_after_ms = self.slow_after.as_millis() as u64;
+        SlowRequestsDescription { slow_after_ms, requests: self.slow.lock().requests(now) }
+    }
+}
