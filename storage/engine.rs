@@ -22,7 +22,7 @@ use crate::compaction::cpu_yield::CpuYield;
 use crate::compaction::reclaim;
 use crate::compaction::throttle::CompactionThrottle;
 use crate::ingestion::{StagedFile, ingest};
-use crate::open::directory::Lock;
+use crate::open::directory::{Lock, allows_zstd};
 use crate::open::log_check;
 use crate::packs::{self, PACKED, pack_of};
 use crate::table_limits::TableLimits;
@@ -104,7 +104,7 @@ impl Engine {
             mark,
             has_lost,
             is_closing: AtomicBool::new(false),
-            has_zstd: AtomicBool::new(false),
+            has_zstd: AtomicBool::new(allows_zstd(path)),
             _lock: lock,
         })
     }
@@ -448,9 +448,10 @@ fn database(
 ) -> Result<DB, OpenError> {
     let extensions = extensions.iter().copied().map(Family::Extension);
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
-    let mut families = tuning::families(&known, resources, throttle);
-    families.extend(unknown_families(path, &known));
     let unopened = |source| OpenError::RocksDb { path: path.to_owned(), source };
+    // The opening starts compactions, before the node knows its cluster version.
+    let mut families = tuning::families(&known, resources, throttle, allows_zstd(path)).map_err(unopened)?;
+    families.extend(unknown_families(path, &known));
     let mut options = tuning::database(chains_logs, resources.preallocates).map_err(unopened)?;
     tuning::bound_open_files(&mut options, resources.open_files_max);
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)

@@ -170,7 +170,8 @@ pub(crate) fn families(
     families: &[Family],
     resources: Resources,
     throttle: &CompactionThrottle,
-) -> Vec<ColumnFamilyDescriptor> {
+    has_zstd: bool,
+) -> Result<Vec<ColumnFamilyDescriptor>, rocksdb::Error> {
     let cache = Cache::new_hyper_clock_cache(resources.block_cache_bytes, 0);
     let descriptor = |family: &Family| {
         let memtable_bytes = memtable_bytes(*family, resources.memtable_bytes);
@@ -180,6 +181,10 @@ pub(crate) fn families(
             Family::Hints | Family::Index => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
+                if has_zstd {
+                    let named = LAST_LEVEL_WITH_ZSTD.map(|(name, value)| format!("{name}={value}"));
+                    options = options.get_options_from_string(named.join(";"))?;
+                }
                 divide_memtable(&mut options, memtable_bytes);
                 tune_for_records(&mut options, &cache);
                 filter_partition_keys(&mut options);
@@ -206,7 +211,7 @@ pub(crate) fn families(
         if matches!(family, Family::Index | Family::KeyLog) {
             tune_for_scans(&mut options, &cache);
         }
-        ColumnFamilyDescriptor::new(family.name(), options)
+        Ok(ColumnFamilyDescriptor::new(family.name(), options))
     };
     families.iter().map(descriptor).collect()
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::message::hello::CLUSTER_VERSIONS;
+use cartwheel::message::hello::{CLUSTER_VERSIONS, VERSION_OF_1_2};
 use cartwheel::store::{Batch, Family, Identity, OLDEST_STORE_FORMAT, STORE_FORMAT, StoreError};
 
 use crate::OpenError;
@@ -32,6 +32,11 @@ pub const VERSION_MARK: &str = "cartwheel.version-";
 /// that RocksDB writes before `CURRENT`.
 const BEFORE_CREATION: [&str; 9] =
     [LOCK_FILE, PREFIX, VERSION_MARK, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
+
+/// Whether cluster version 3 was active in the directory, so that release 1.1 never opens its store again.
+pub(crate) fn allows_zstd(path: &Path) -> bool {
+    path.join(format!("{VERSION_MARK}{VERSION_OF_1_2}")).exists()
+}
 
 /// Whether a directory holds a store, even a damaged one.
 pub fn holds_store(path: &Path) -> bool {

@@ -6,6 +6,7 @@ use std::sync::mpsc::sync_channel;
 
 use bytes::Bytes;
 use cartwheel::store::{Batch, Durability, Family, ReplicaStore, StorePart};
+use cartwheel_storage::VERSION_MARK;
 use rand::RngExt;
 use tempfile::TempDir;
 
@@ -40,6 +41,10 @@ fn a_compaction_uses_zstd_only_once_it_is_enabled_and_a_later_opening_reads_it()
     Shard::attach(&Rocks::at(directory.path()), 0, 1).commit(batch, Durability::Synced);
     assert!(compacted(directory.path(), |_| {}) > 1_600_000);
     assert!(compacted(directory.path(), |store| store.enable_zstd()) < 1_200_000);
+    assert!(compacted(directory.path(), |_| {}) > 1_600_000);
+    // A compaction may begin before the node has enabled zstd again.
+    fs::write(directory.path().join(format!("{VERSION_MARK}3")), "").unwrap();
+    assert!(compacted(directory.path(), |_| {}) < 1_200_000);
     let rocks = Rocks::at(directory.path());
     assert_eq!(Shard::attach(&rocks, 0, 1).read(Family::Objects, &key(3999)), values.last().cloned());
 }
