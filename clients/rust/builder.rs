@@ -221,7 +221,7 @@ impl ClientBuilder {
             retries: self.retries,
             hedging: self.hedging,
             linearizable: Arc::default(),
-            lacks_query_progress: Arc::default(),
+            progress_refused_at: Arc::default(),
             counters: Arc::default(),
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),

@@ -1,6 +1,6 @@
 //! Query: the items of one partition key.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,12 +9,16 @@ use cartwheel_wire::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use cartwheel_wire::message::client::{Queried, Query as QueryMessage, RequestError};
 use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
+use tokio::time::Instant;
 
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::object::Object;
 use crate::options::range_options;
 use crate::shared::Target;
+
+/// After a refusal, queries don't ask for progress for this time. A rolling upgrade may have ended by then.
+const PROGRESS_BACKOFF: Duration = Duration::from_secs(60);
 
 /// A paged read of one partition key, in the byte order of the sort keys. A sort key must meet prefix, start and end
 /// together.
@@ -99,14 +103,15 @@ impl Query {
     async fn send(&self, message: &mut QueryMessage) -> Result<Queried, Error> {
         let (exchange, time) = (self.target.exchange(), self.target.time(self.timeout));
         let owners = exchange.owners(&message.bucket, &message.partition_key);
-        let lacks_progress = &exchange.settings.lacks_query_progress;
+        let refused_at = || exchange.settings.progress_refused_at.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            message.accepts_progress = (!lacks_progress.load(Relaxed)).then_some(true);
+            let backs_off = refused_at().is_some_and(|refusal| refusal.elapsed() < PROGRESS_BACKOFF);
+            message.accepts_progress = (!backs_off).then_some(true);
             match exchange.ask_with_route(&*message, owners, false, time).await {
                 Err(Error::Refused { refusal: RequestError::Malformed { .. }, .. })
                     if message.accepts_progress.is_some() =>
                 {
-                    lacks_progress.store(true, Relaxed);
+                    *refused_at() = Some(Instant::now());
                 }
                 reply => return Ok(reply?.0),
             }

@@ -1,7 +1,6 @@
 //! Client settings, shared by all its parts.
 
 use std::fmt;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use cartwheel_wire::version::RequestId;
 use futures::future::join_all;
 use rand::rngs::{StdRng, SysRng};
 use rand::{Rng, SeedableRng};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::connect::Connect;
 use crate::connection::Handshake;
@@ -36,8 +35,8 @@ pub(crate) struct Settings {
     pub(crate) retries: u32,
     pub(crate) hedging: bool,
     pub(crate) linearizable: Arc<LinearizableBuckets>,
-    /// Whether a node of release 1.1 has refused a query that accepts progress.
-    pub(crate) lacks_query_progress: Arc<AtomicBool>,
+    /// When a node of release 1.1 last refused a query that accepts progress.
+    pub(crate) progress_refused_at: Arc<Mutex<Option<Instant>>>,
     pub(crate) counters: Arc<SentCounters>,
     pub(crate) handshake: Arc<Handshake>,
     pub(crate) connect: Arc<dyn Connect>,

@@ -58,9 +58,9 @@ class Exchange:
         self.names = Names(settings, self.health)
         self.near: Collection[str] = ()
         self.epoch = 0
-        self.lacks_query_progress = False
-        """Whether a node of release 1.1 has refused a query that accepts progress."""
         """The layout epoch of the latest reply."""
+        self.accepts_progress_from = 0.0
+        """The time until which queries don't ask for progress, which a node of release 1.1 has refused."""
 
     def deadline(self, timeout: Duration | None) -> float:
         left = self.settings.timeout if timeout is None else durations.seconds("timeout", timeout)

@@ -1,6 +1,7 @@
 """The requests of one bucket, with values in the type of its codec."""
 
 import math
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
@@ -215,13 +216,14 @@ class Operations(Generic[T]):
             request = Request(messages.QUERY, lambda: body, messages.queried)
             return self._ask(request, partition_key, deadline)
 
-        if not self._exchange.lacks_query_progress:
+        if time.monotonic() >= self._exchange.accepts_progress_from:
             try:
                 return (yield from ask(True))
             except Error as error:
                 if error.refusal is None or error.refusal.name != "Malformed":
                     raise
-                self._exchange.lacks_query_progress = True
+                # A rolling upgrade may have ended in a minute.
+                self._exchange.accepts_progress_from = time.monotonic() + 60
         return (yield from ask())
 
     def watch(self, fields: Sequence[object], wait: float, end: float) -> Steps[messages.Watched]:
