@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, LONG_REPLY_LEN};
 use cartwheel::message::client::{ClientReply, RequestError};
-use cartwheel::message::encode;
+use cartwheel::message::{Kind, encode};
 
 use super::reply_to::ReplyTo;
 use crate::runtime::{Account, Reservation};
@@ -55,6 +55,15 @@ impl BatchReply {
 
     pub(super) fn account(&self) -> &Arc<Account> {
         &self.account
+    }
+
+    /// The kind of the batch and the number of its items, if only one item has no outcome yet.
+    pub(super) fn about_to_end(&self) -> Option<(Kind, usize)> {
+        let slots = self.slots();
+        if slots.missing != 1 {
+            return None;
+        }
+        Some((slots.reply_to.as_ref()?.client_kind()?, slots.outcomes.len()))
     }
 
     pub(super) fn is_abandoned(&self) -> bool {

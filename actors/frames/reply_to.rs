@@ -35,8 +35,8 @@ pub struct ReplyTo {
     pub(crate) reserved: Option<Box<Reservation>>,
     /// The microseconds that the request has waited in the fair queue.
     pub(crate) queued_us: u32,
-    /// For the slow log, if the client is on the native port: when the request began, its kind and its key.
-    pub(crate) begun: Option<(Moment, Kind, Bytes)>,
+    /// For the slow log, if the client is on the native port: when the request began, and its key.
+    pub(crate) begun: Option<(Moment, Bytes)>,
 }
 
 #[derive(Debug)]
@@ -125,6 +125,21 @@ impl ReplyTo {
         matches!(self.target, Some(Destination::Client { .. } | Destination::BatchSlot { .. }))
     }
 
+    /// The kind and the number of keys of the native request that ends with this reply; `None` within a batch.
+    pub(crate) fn ending_request(&self) -> Option<(Kind, usize)> {
+        match &self.target {
+            Some(Destination::BatchSlot { batch, .. }) => batch.about_to_end(),
+            _ => Some((self.client_kind()?, 1)),
+        }
+    }
+
+    pub(super) fn client_kind(&self) -> Option<Kind> {
+        match self.target {
+            Some(Destination::Client { kind, .. }) => Some(kind),
+            _ => None,
+        }
+    }
+
     /// Whether the connection of the request is closed. The credits of local requests outlive their senders.
     pub(crate) fn is_abandoned(&self) -> bool {
         match &self.target {
@@ -162,7 +177,7 @@ impl ReplyTo {
     }
 
     pub(super) fn is_read_batch(&self) -> bool {
-        matches!(&self.target, Some(Destination::Client { kind, .. }) if *kind == GetBatch::KIND)
+        self.client_kind() == Some(GetBatch::KIND)
     }
 
     /// Whether the client has too many unread bytes for a large reply.

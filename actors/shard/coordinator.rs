@@ -294,7 +294,7 @@ impl CoordinatorActor {
         {
             request.client.bucket = Some(bucket.id);
             if request.client.is_native() {
-                request.client.begun = Some((now, request.key_request.kind(), request.key_request.key().clone()));
+                request.client.begun = Some((now, request.key_request.key().clone()));
             }
             self.parts.meter.count(self.parts.shard, bucket, &request.key_request);
             if !request.client.has_token {
@@ -306,13 +306,14 @@ impl CoordinatorActor {
 
     fn log_if_slow(&mut self, reply_to: &ReplyTo, now: Moment) {
         let log = &self.parts.meter.log;
-        if let Some((began, kind, key)) = &reply_to.begun
+        if let Some((began, key)) = &reply_to.begun
             && log.is_slow(now.since(*began) + Duration::from_micros(reply_to.queued_us.into()))
+            && let Some((kind, keys)) = reply_to.ending_request()
             && let Some(account) = reply_to.account()
             && let Some(bucket) = reply_to.bucket.and_then(|id| self.machine.ring_mut().bucket_of(id))
         {
             let (queue_us, keys_us) = (reply_to.queued_us.into(), micros(now.since(*began)));
-            let costs = RequestCosts { queue_us, keys_us, records: 1, ..RequestCosts::default() };
+            let costs = RequestCosts { queue_us, keys_us, records: keys as u64, ..RequestCosts::default() };
             let subject = Some((bucket.name.clone(), Some(key.clone())));
             let name = || kind.entry().map_or("", |entry| entry.name).to_owned();
             log.add("native", name, account, Traced { began: *began, subject, costs });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::counters::LatencyCounters;
+use cartwheel::limits::BUCKET_NAME_LEN_MAX;
 use cartwheel::message::client::{SlowRequest, SlowRequestsDescription};
 use cartwheel::time::Moment;
 use cartwheel::usage::SlowLog;
@@ -42,7 +43,7 @@ impl RequestLog {
                 user: client.user().map(str::to_owned),
                 address: client.address().map(|address| address.to_string()),
                 // A request may name a bucket that does not exist, at any length.
-                bucket: SlowLog::shown_key(bucket.as_bytes()),
+                bucket: bucket.chars().take(BUCKET_NAME_LEN_MAX).flat_map(char::escape_debug).collect(),
                 key: key.map(|key| SlowLog::shown_key(&key)),
                 costs: traced.costs,
                 ..SlowRequest::default()
