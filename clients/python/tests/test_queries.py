@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from fake_node import FakeNode, reply
+from fake_node import FakeNode, refuse, reply
 from support import PATIENCE, PATIENT, Connect
 
 import cartwheel_client as cw
@@ -91,9 +91,26 @@ def test_the_limit_of_a_query_spans_its_pages(
 ) -> None:
     node = fake(reply([[[b"p/k", [[[b"not JSON", None]], b"read"]]], b"cursor"]))
     items = list(connect(node.endpoint).bucket("b", JSON).query("p", limit=2))
-    assert [request.body[-2:] for request in node.requests] == [[b"", 2], [b"cursor", 1]]
+    assert [request.body[-3:-1] for request in node.requests] == [[b"", 2], [b"cursor", 1]]
     with pytest.raises(cw.BadValue):
         _ = items[1].object
+
+
+def test_a_query_follows_its_progress_to_an_item(
+    connect: Connect, fake: Callable[..., FakeNode]
+) -> None:
+    node = fake(reply([[], b"far", True]), reply([[[b"p/k", [[[b"v", None]], b"read"]]], b""]))
+    assert len(connect(node.endpoint).bucket("b").query_page("p", limit=1).items) == 1
+    assert [request.body[-3:] for request in node.requests] == [[b"", 1, True], [b"far", 1, True]]
+
+
+def test_a_node_of_release_1_1_gets_queries_without_progress(
+    connect: Connect, fake: Callable[..., FakeNode]
+) -> None:
+    node = fake(refuse("FixRequest", "Malformed", messages.QUERY, "too long"), reply([[], b""]))
+    bucket = connect(node.endpoint).bucket("b")
+    assert [bucket.query_page("p", limit=7).items for _ in range(2)] == [[], []]
+    assert [request.body[-1] for request in node.requests] == [True, 7, 7]
 
 
 def test_a_policy_names_partitioning_only_if_it_is_on(
