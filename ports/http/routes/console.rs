@@ -27,6 +27,7 @@ const FILES: &[(&str, &str)] = files!(
     "nodes.js",
     "overview.js",
     "ring.js",
+    "slow.js",
     "style.css"
 );
 
