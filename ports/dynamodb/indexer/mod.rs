@@ -15,6 +15,7 @@ use cartwheel::background::JobProgress;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::LaggingIndexes;
 use cartwheel::ring::Ring;
+use cartwheel::table::TableSchema;
 use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel::time::Moment;
 use cartwheel_actors::Gateway;
@@ -104,7 +105,7 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
             resting.retain(|table, _| tables.contains_key(table));
             schedule.assign(&tables, now);
             publish(gateway, &ring, &schedule, now);
-            tables.retain(|table, _| is_backfilling(&ring, *table));
+            tables.retain(|table, _| backfilling(&ring, *table).is_some());
             backfilled.retain(|table, _| tables.contains_key(table));
             gateway.set_indexer_progress(backfill_progress(gateway, &ring, tables.into_keys(), &backfilled));
         }
@@ -117,8 +118,8 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
         tokio::select! {
             biased;
             Some((table, outcome, progress)) = visits.next() => {
-                if is_backfilling(&ring, table) {
-                    backfilled.insert(table, progress.items_read);
+                if let Some(schema) = backfilling(&ring, table) {
+                    backfilled.insert(table, progress.backfilled(schema));
                 }
                 resting.insert(table, progress);
                 schedule.end(table, outcome, clock.now());
@@ -145,8 +146,10 @@ fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
     tables
 }
 
-fn is_backfilling(ring: &Ring, table: BucketId) -> bool {
-    ring.bucket_of(table).and_then(|bucket| bucket.table.as_ref()).is_some_and(|schema| schema.is_backfilling())
+/// The schema of a table, if it has a backfill.
+fn backfilling(ring: &Ring, table: BucketId) -> Option<&TableSchema> {
+    let schema: &TableSchema = ring.bucket_of(table)?.table.as_ref()?;
+    schema.is_backfilling().then_some(schema)
 }
 
 /// An estimate: a table's size is up to a minute old, and a node that takes a backfill over counts from zero.

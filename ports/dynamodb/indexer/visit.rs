@@ -40,7 +40,14 @@ pub struct IndexerProgress {
     store_at: Instant,
     sweep_cursor: Bytes,
     /// The items that this node has read since `began`.
-    pub items_read: u64,
+    items_read: u64,
+}
+
+impl IndexerProgress {
+    /// The items that this node has read for the backfills of `schema`: none before it has started over for them.
+    pub fn backfilled(&self, schema: &TableSchema) -> u64 {
+        if self.position.as_ref().is_some_and(|position| position.serves(schema)) { self.items_read } else { 0 }
+    }
 }
 
 impl Default for IndexerProgress {
@@ -110,6 +117,7 @@ impl Visit<'_> {
             Err(error @ RequestError::StaleCursor { .. }) if !watch.cursor.is_empty() => {
                 tracing::info!(table = self.table.name, %error, "the indexer reads the whole table again");
                 self.progress.position = Some(Position::start(&self.table.schema));
+                self.progress.items_read = 0;
                 return Ok(Visited { is_caught_up: false, is_active: true, swept: None });
             }
             watched => watched?,
