@@ -132,6 +132,7 @@ def test_a_program_that_is_too_old_exits_so_that_systemd_gives_up(site, mark):
 def test_jobs_and_repair(cluster):
     cluster.follow(OPERATIONS, "pause-or-throttle-background-jobs")
     cluster.follow(OPERATIONS, "repair-anti-entropy")
+    cluster.follow(OPERATIONS, "find-slow-requests")
     assert_serves(cluster)
 
 
