@@ -23,6 +23,7 @@ use super::context::NodeContext;
 use super::local_records::LocalRecords;
 use super::streams::page_bytes;
 use super::tombstones::TombstoneIndex;
+use super::trees::Trees;
 
 /// The pause before a blocked step is tried again. After a failed read or write, the pause doubles up to the maximum.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -299,11 +300,17 @@ impl CompactionJob<'_> {
         Ok(())
     }
 
-    /// The number of local records in some slices. A slice whose Merkle tree is unknown counts as one record.
+    /// The number of local records in some slices. A slice whose Merkle tree is unknown counts as at most one record.
     async fn records(&self, slices: impl Iterator<Item = SliceId>) -> Result<u64, RequestError> {
-        let read = self.node.shards.read_slices(&Vec::from_iter(slices)).await?;
-        let sums = read.into_iter().flat_map(|read| read.slices);
-        Ok(sums.map(|(_, sum, _)| sum.map_or(1, |sum| u64::from(sum.records))).sum())
+        let (read, mut records) = (self.node.shards.read_slices(&Vec::from_iter(slices)).await?, 0);
+        for (slice, sum, _) in read.into_iter().flat_map(|read| read.slices) {
+            records += match sum {
+                Some(sum) => u64::from(sum.records),
+                // The sum stays unknown after a corrupt record, even once the slice is empty.
+                None => Trees(self.node).has_records(slice).await.unwrap_or(true).into(),
+            };
+        }
+        Ok(records)
     }
 
     /// The longest time for which a node accepts the retries of a write.

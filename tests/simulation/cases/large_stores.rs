@@ -111,3 +111,28 @@ pub fn erasure_beside_a_stale_owner(seed: u64) -> Simulation {
         .at(secs(3), Fault::Cut(away.clone()))
         .at(secs(7), Fault::Mend(away))
 }
+
+/// The fallback, node 4, has had a corrupt record, which leaves a Merkle leaf of a slice that it does not own unknown.
+pub fn erasure_after_a_corrupt_hint(seed: u64) -> Simulation {
+    let away = links(&[3], &[1, 2, 4]);
+    Simulation::from_seed(seed)
+        .nodes(4)
+        .named("an erasure after a fallback has had a corrupt record")
+        .step(millis(8))
+        .configure(|config| {
+            logged(config);
+            config.repair.hint_round_ms = 1_000;
+        })
+        .settles_within(secs(40))
+        .client("alice", |cluster| async move {
+            let carts = cluster.client_of([1], 0).await.bucket();
+            cluster.until(secs(7)).await;
+            let put = carts.put("cart", "a secret").w(3).await?;
+            cluster.until(secs(16)).await;
+            carts.delete("cart", put.context).await?;
+            cluster.erase("a secret").await
+        })
+        .at(secs(3), Fault::Cut(away.clone()))
+        .at(secs(9), Fault::Corrupt { node: 4, key: "cart".into(), at: 300 })
+        .at(secs(12), Fault::Mend(away))
+}

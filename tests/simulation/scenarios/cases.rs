@@ -282,3 +282,10 @@ fn an_erasure_waits_for_the_deletes_that_an_owner_has_missed() {
     report.assert_clean();
     assert!(report.history.happened.contains_key("a store that has ended an erasure"));
 }
+
+#[test]
+fn an_erasure_ends_on_a_fallback_that_has_had_a_corrupt_record() {
+    let report = cases::large_stores::erasure_after_a_corrupt_hint(1).run();
+    report.assert_clean();
+    assert!(report.history.happened.contains_key("a store that has ended an erasure"));
+}
