@@ -24,8 +24,8 @@ const SOURCES_MAX: usize = 5;
 ///
 /// Each node keeps the 32 slowest requests of each of the last 15 minutes, among those that took longer than
 /// repair.slow_request_ms. A key is shown only to a user who may read its bucket, and another user's name only to an
-/// admin. With -o json: {"requests":[{"node":…,"port":…,"operation":…,"user":…,"bucket":…,"key":…,"duration_us":…,
-/// "costs":…}], "sources":[{"bucket":…,"user":…,"requests":…,"duration_us":…,"records":…}], "missing_nodes":[…]}.
+/// admin. With -o json: {"requests": [{"node", "port", "operation", "user", "bucket", "key", "duration_us", "costs"}],
+/// "sources": [{"bucket", "user", "requests", "duration_us", "records"}], "missing_nodes": […]}.
 #[derive(Debug, Args)]
 pub struct Slow {
     /// Show only the requests for this bucket

@@ -91,7 +91,7 @@ fn a_bad_frame_right_after_hello_is_refused_after_the_welcome() {
 fn unknown_and_internode_message_kinds_are_refused_without_a_disconnect() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
-        for kind in [15, 64, 80, 0x8000] {
+        for kind in [64, 80, 255, 0x8000] {
             raw.ask(Kind(kind), 5, Bytes::new()).await;
             assert_eq!(raw.error().await, RequestError::UnknownKind { kind });
         }

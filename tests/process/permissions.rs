@@ -189,8 +189,9 @@ async fn the_slow_log_shows_a_key_only_to_its_readers_and_a_user_only_to_that_us
         let members = send(&secure.tls, &address_of(&endpoint), "GET /api/v1/slow", &[&login], b"").await.json();
         let over_http: Vec<SlowRequest> = serde_json::from_value(members[0]["reply"]["requests"].clone()).unwrap();
         for requests in [over_tcp(user).await, over_http] {
-            let SlowRequest { port, operation, bucket, key, user: sender, address, .. } = &requests[0];
-            assert_eq!([port, operation, bucket], ["native", "Put", "default"]);
+            let SlowRequest { port, operation, bucket, key, user: sender, address, costs, .. } = &requests[0];
+            assert_eq!([port, operation, bucket], ["native", "PutBatch", "default"]);
+            assert_eq!((requests.len(), costs.records), (1, 1000), "a batch is one request");
             assert_eq!(key.as_deref(), sees_key.then_some("key"), "{user}");
             assert_eq!((sender.as_deref(), address.is_some()), (sees_user.then_some("writer"), sees_user), "{user}");
         }

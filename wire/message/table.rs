@@ -279,6 +279,6 @@ mod tests {
         for entry in TABLE {
             assert_eq!(entry.kind.entry().map(|found| found.kind), Some(entry.kind));
         }
-        assert!([0, 15, 255, 256, 0x8000].iter().all(|kind| Kind(*kind).entry().is_none()));
+        assert!([0, 255, 256, 0x8000].iter().all(|kind| Kind(*kind).entry().is_none()));
     }
 }
