@@ -1,6 +1,7 @@
 //! Queries of partition keys with many tombstones (TRANSACTIONS.md, "Dead ranges").
 
 use cartwheel::bucket::Bucket as Policy;
+use cartwheel::message::client::Query;
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{Bucket, Error};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
@@ -92,6 +93,24 @@ pub fn page_in_several_requests(seed: u64) -> Simulation {
         let (keys, took) = (Vec::from_iter(page.items.iter().map(|item| &item.key)), cluster.now() - began);
         if keys != ["queue/", "queue/y"] || page.next.is_none() || took <= timeout {
             cluster.fail(format!("a page with the timeout {timeout:?} has {keys:?} after {took:?}"));
+        }
+        Ok(())
+    })
+}
+
+/// A query that does not accept progress, as those of release 1.1, gets a full page behind tombstones.
+pub fn full_page_without_progress(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).nodes(3).configure(super::without_repair);
+    simulation.client("worker", async |cluster| {
+        let [jobs, _] = jobs(&cluster).await?;
+        pass_through(&jobs, "queue/", 20).await?;
+        for key in ["queue/y", "queue/z"] {
+            jobs.put(key, "job").await?;
+        }
+        let query = Query { bucket: "jobs".to_owned(), partition_key: "queue".into(), limit: 2, ..Query::default() };
+        let page = jobs.client().ask(&query).await?;
+        if page.items.len() < 2 || page.is_progress.is_some() {
+            cluster.fail(format!("a page that must be full is {page:?}"));
         }
         Ok(())
     })

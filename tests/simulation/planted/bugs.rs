@@ -83,7 +83,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::QueryWithoutTombstones, In(cases::transactions::query_beside_unfinished_deletes)),
     (PlantedBug::KeepADeadRangeAfterAWrite, Only(&[Transactions, NewestVersion, DeadRanges])),
     (PlantedBug::TrustAnotherOwnersDeadRange, In(cases::dead_ranges::unfinished_delete_among_confirmed_ones)),
-    (PlantedBug::EndAQueryPageEarly, Only(&[Transactions, NewestVersion])),
+    (PlantedBug::EndAQueryPageEarly, In(cases::dead_ranges::full_page_without_progress)),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
     (PlantedBug::ReportWithoutTheWrite, Only(&[Feeds, Fault(Cut), Fault(Pause)])),
     (PlantedBug::PurgeWithinRetention, In(cases::feeds::every_disk_is_replaced)),

@@ -267,6 +267,11 @@ fn a_client_follows_the_progress_of_a_query_to_a_full_page() {
 }
 
 #[test]
+fn a_query_that_accepts_no_progress_gets_a_full_page() {
+    cases::dead_ranges::full_page_without_progress(1).run().assert_clean();
+}
+
+#[test]
 fn a_query_settles_an_unfinished_delete_in_the_dead_range_of_another_owner() {
     cases::dead_ranges::unfinished_delete_among_confirmed_ones(1).run().assert_clean();
 }
