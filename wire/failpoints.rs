@@ -544,6 +544,18 @@ planted_bugs! {
     KeepADeadRangeAfterAWrite,
     /// A query ignores a tombstone of one owner, because another owner has skipped its key.
     TrustAnotherOwnersDeadRange,
+    /// A transaction keeps the key locks above a key for which it waits.
+    WaitWithHigherKeyLocks,
+    /// The key locks of a transaction belong to the attempt that prepares the keys.
+    LockAsThePreparingAttempt,
+    /// A Redis connection runs its plain commands before the transactions that have arrived earlier.
+    OvertakeAPendingTransaction,
+    /// A replica removes the entry of a local index with the record that needs it.
+    RemoveALocalEntryAtOnce,
+    /// A node purges the removal of an entry although the get of its item has failed.
+    PurgeAnUnconfirmedRemoval,
+    /// A local index has no entry for the value of an intent.
+    SkipTheEntriesOfAnIntent,
 }
 
 #[cfg(feature = "failpoints")]

@@ -16,7 +16,7 @@ use crate::tokens::{self, JsonEntry};
 
 const SEPARATOR: &str = "+";
 
-/// Change up to 100 keys, all or none; or read them at one instant
+/// Change up to 1000 keys, all or none; or read them at one instant
 ///
 /// The keys are of linearizable buckets. The items follow `--`, with `+` between:
 ///

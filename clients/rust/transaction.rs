@@ -164,7 +164,7 @@ impl Transaction {
 }
 
 impl Client {
-    /// Applies up to 100 items with distinct keys, all or none. Transactions are strictly serializable with each other,
+    /// Applies up to 1000 items with distinct keys, all or none. Transactions are strictly serializable with each other,
     /// and with the operations on single keys.
     ///
     /// ```no_run
@@ -179,7 +179,7 @@ impl Client {
         Transaction { client: self.clone(), items: items.into_iter().collect(), request_id: None, timeout: None }
     }
 
-    /// Reads up to 100 distinct keys as they all were at one instant. The actions and conditions of the items are ignored.
+    /// Reads up to 1000 distinct keys as they all were at one instant. The actions and conditions of the items are ignored.
     pub async fn snapshot(&self, keys: &[Item]) -> Result<Vec<Object>, Error> {
         let snapshot = self.get_snapshot(keys, None, self.shared().time(None)).await?;
         Ok(snapshot.items.into_iter().map(Object::from).collect())

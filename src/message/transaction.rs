@@ -62,12 +62,17 @@ pub enum Step {
     Record(AttemptId, RecordStep),
     /// Waits until the key has no intent, and makes other writes wait until a prepare with the same transaction record.
     Reserve(IntentOwner),
+    /// Like `Reserve`, but replies `Conflict` instead of waiting. Needs cluster version 3.
+    TryReserve(IntentOwner),
 }
 
 impl Step {
     /// Whether the transaction is certain to have no effect if this step fails.
     pub fn precedes_the_decision(&self) -> bool {
-        matches!(self, Self::Prepare(_) | Self::Reserve(_) | Self::Record(_, RecordStep::Begin { .. }))
+        matches!(
+            self,
+            Self::Prepare(_) | Self::Reserve(_) | Self::TryReserve(_) | Self::Record(_, RecordStep::Begin { .. })
+        )
     }
 }
 
@@ -81,7 +86,7 @@ pub struct Prepare {
     pub returns_value: bool,
 }
 
-/// What a prepare does if the key has the intent of another attempt.
+/// What a prepare or a key lock does if the key has the intent of another attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnConflict {
     Reply,

@@ -391,7 +391,7 @@ mod tests {
     #[test]
     fn a_key_lock_holds_up_writes_until_the_prepare_of_its_request_and_gets_only_once_it_is_old() {
         let mut register = Register::default();
-        run(&mut register, 1, 1, step(1, TransactionChange::Lock(owner("ours", 1)))).unwrap();
+        run(&mut register, 1, 1, step(1, TransactionChange::Lock(owner("ours", 1), OnConflict::Wait))).unwrap();
         assert_eq!(run(&mut register, 1, 2, increment(2, false)), Ok(Verdict::Blocked));
         assert_eq!(run(&mut register, 1, 2, Operation::get()), Ok(Verdict::Unchanged));
         assert_eq!(run(&mut register, 1, 3_000, Operation::get()), Ok(Verdict::Blocked));
@@ -403,14 +403,15 @@ mod tests {
         assert_eq!(run(&mut register, 1, 3, prepare(owner("ours", 3))), Ok(Verdict::Replies));
         assert_eq!(run(&mut register, 1, 4, Operation::get()), Ok(Verdict::Blocked));
         // A late copy of the key lock must not replace the intent.
-        let late = step(1, TransactionChange::Lock(owner("ours", 1)));
+        let late = step(1, TransactionChange::Lock(owner("ours", 1), OnConflict::Wait));
         assert_eq!(run(&mut register, 1, 5, late), Ok(Verdict::Blocked));
     }
 
     #[test]
     fn a_key_lock_from_a_clock_that_was_ahead_holds_up_a_get() {
         let mut register = Register::default();
-        run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Lock(owner("ours", 1)))).unwrap();
+        run(&mut register, 1, 3_600_000, step(3_600_000, TransactionChange::Lock(owner("ours", 1), OnConflict::Wait)))
+            .unwrap();
         assert_eq!(run(&mut register, 1, 3_599_000, Operation::get()), Ok(Verdict::Unchanged));
         assert_eq!(run(&mut register, 1, 1, Operation::get()), Ok(Verdict::Blocked));
     }

@@ -60,7 +60,7 @@ pub enum TransactionChange {
         committed: Option<u64>,
     },
     Record(AttemptId, RecordStep),
-    Lock(IntentOwner),
+    Lock(IntentOwner, OnConflict),
 }
 
 /// The condition of a change.

@@ -51,16 +51,19 @@ impl Register {
                 }
                 reply
             }
-            TransactionChange::Lock(owner) => {
+            TransactionChange::Lock(owner, on_conflict) => {
                 self.unlock(owner);
-                if let Some(intent) = &self.intent
-                    && !failpoints::is_planted(PlantedBug::ReserveOverAnIntent)
-                {
-                    return Ok(Outcome::blocked(&intent.owner));
+                let replaces = failpoints::is_planted(PlantedBug::ReserveOverAnIntent);
+                match (&self.intent, on_conflict) {
+                    (Some(intent), OnConflict::Wait) if !replaces => return Ok(Outcome::blocked(&intent.owner)),
+                    (Some(_), OnConflict::Reply) if !replaces => StepReply::Conflict,
+                    _ => {
+                        let write = IntendedWrite::Undecided;
+                        let lock = Intent { owner: owner.clone(), version: ballot.0, write, total: None };
+                        self.store_intent(lock, operation);
+                        StepReply::Reserved
+                    }
                 }
-                let write = IntendedWrite::Undecided;
-                self.store_intent(Intent { owner: owner.clone(), version: ballot.0, write, total: None }, operation);
-                StepReply::Reserved
             }
             TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
             TransactionChange::Record(attempt, step) => self.step_record(*attempt, step, operation, ballot),

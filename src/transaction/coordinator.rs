@@ -1,12 +1,12 @@
 //! The coordinator of one transaction, up to its reply.
 //!
-//! The first attempt prepares all keys at once, and waits for no intent. Later attempts go in the order of the keys: they
-//! prepare a contended key alone, and wait in its queue, and prepare the keys in between at once. So no two transactions
-//! wait for each other (Havender, "Avoiding deadlock in multitasking systems", 1968), and none starves, since all keys
-//! count as contended after the third conflict.
+//! The first attempt prepares all keys at once, and waits for no intent. Later attempts go in the order of the keys, so
+//! that no two transactions wait for each other (Havender, "Avoiding deadlock in multitasking systems", 1968). The second
+//! waits in the queue of one contended key. Any further attempt first locks all keys, so that no transaction starves.
 
 use bytes::Bytes;
 
+use super::key_locks::KeyLocks;
 use super::plan::Plan;
 use super::resolution::{KeyStep, Resolution};
 use crate::failpoints::{self, PlantedBug};
@@ -28,8 +28,7 @@ pub struct Committed {
 pub struct Transaction {
     plan: Plan,
     owner: IntentOwner,
-    /// For each item, whether its key is prepared alone.
-    is_contended: Vec<bool>,
+    contention: Contention,
     returns_values: bool,
     /// The indexes of the items, in the order of their keys.
     order: Vec<usize>,
@@ -42,6 +41,15 @@ pub struct Transaction {
     discards: Vec<KeyStep>,
     phase: Phase,
     restarts: u64,
+}
+
+/// What the current attempt does about the conflicts of earlier attempts.
+#[derive(Debug)]
+enum Contention {
+    None,
+    /// The item with this index is prepared alone, and waits.
+    OnItem(usize),
+    Locking(KeyLocks),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +68,7 @@ enum KeyState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Phase {
     Beginning,
+    Locking,
     Preparing,
     Deciding(Decision),
     /// The client has its reply.
@@ -85,7 +94,7 @@ impl Transaction {
         Self {
             keys: vec![KeyState::Untouched; plan.items.len()],
             item_replies: Vec::new(),
-            is_contended: vec![false; plan.items.len()],
+            contention: Contention::None,
             plan,
             owner: IntentOwner { record, attempt },
             returns_values: false,
@@ -106,6 +115,24 @@ impl Transaction {
         self.owner.attempt
     }
 
+    /// The attempt that owns the key locks of the current attempt, if it has any.
+    pub fn lock_attempt(&self) -> Option<AttemptId> {
+        self.locks().map(KeyLocks::attempt)
+    }
+
+    fn locks(&self) -> Option<&KeyLocks> {
+        if let Contention::Locking(locks) = &self.contention { Some(locks) } else { None }
+    }
+
+    /// After the reply, the steps that remove the key locks which a failure has left.
+    pub fn lock_releases(&self) -> Vec<KeyStep> {
+        let are_replaced = self.keys.iter().all(|state| matches!(state, KeyState::Prepared { .. }));
+        match self.locks() {
+            Some(locks) if !are_replaced => locks.releases(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The number of attempts before the current one.
     pub fn restarts(&self) -> u64 {
         self.restarts
@@ -120,6 +147,7 @@ impl Transaction {
                 steps.push(record_step(RecordStep::Begin { digest: self.plan.digest }));
                 steps
             }
+            Phase::Locking => self.locks().map(KeyLocks::steps).unwrap_or_default(),
             Phase::Preparing => {
                 let items = self.next_items();
                 // Waiting for a single key can't deadlock: the attempt has intents only on lesser keys.
@@ -143,11 +171,11 @@ impl Transaction {
         }
     }
 
-    /// The items to prepare next, in key order: one contended key alone, or all keys before the next contended one.
+    /// The items to prepare next, in key order: the contended key alone, or all keys before or after that key.
     fn next_items(&self) -> Vec<usize> {
         let mut items = Vec::new();
         for &index in self.order.iter().filter(|index| self.keys[**index] == KeyState::Untouched) {
-            if self.is_contended[index] {
+            if matches!(self.contention, Contention::OnItem(contended) if contended == index) {
                 if items.is_empty() {
                     items.push(index);
                 }
@@ -186,6 +214,13 @@ impl Transaction {
     pub fn advance(&mut self, mut replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
         if self.phase == Phase::Preparing {
             return self.prepared(replies);
+        }
+        if let (Phase::Locking, Contention::Locking(locks)) = (&self.phase, &mut self.contention) {
+            if let Err(error) = locks.advance(replies) {
+                return self.end(Cleanup::Withdraw, Err(error));
+            }
+            self.next_phase();
+            return None;
         }
         // The last reply is the transaction record's. Failed discards before it are left to a resolver.
         let (record, version) = match replies.pop() {
@@ -281,9 +316,14 @@ impl Transaction {
         }
         if let Some((item, failure)) = failed.into_iter().min_by_key(|(item, _)| *item) {
             self.phase = Phase::Deciding(Decision::Failed { item, failure });
-        } else if !conflicts.is_empty() {
-            self.mark_contended(&conflicts);
-            self.restart();
+        } else if let Some(first) = conflicts.first() {
+            // One rival usually holds all conflicting keys, and frees them together.
+            if let Contention::None = self.contention {
+                self.contention = Contention::OnItem(*first);
+                self.restart();
+            } else {
+                self.restart_with_locks();
+            }
         } else if self.begun == 0 {
             // Only after a planted bug.
             self.phase = Phase::Beginning;
@@ -293,8 +333,12 @@ impl Transaction {
         None
     }
 
-    /// Prepares the next keys, or commits once all are prepared.
+    /// Locks or prepares the next keys, or commits once all are prepared.
     fn next_phase(&mut self) {
+        if self.locks().is_some_and(|locks| !locks.are_all_locked()) {
+            self.phase = Phase::Locking;
+            return;
+        }
         let (mut results, mut intents) = (Vec::new(), Vec::new());
         for (planned, state) in self.plan.items.iter().zip(&self.keys) {
             let KeyState::Prepared { intent, result, .. } = state else {
@@ -307,21 +351,27 @@ impl Transaction {
         self.phase = Phase::Deciding(Decision::Committed { results, intents });
     }
 
-    /// Marks keys as contended: at the first conflict only the first key, since one rival usually holds all and frees
-    /// them together; at the second all conflicting keys; and then every key.
-    fn mark_contended(&mut self, conflicts: &[usize]) {
-        let marked = match self.restarts {
-            0 => &conflicts[..1],
-            1 => conflicts,
-            _ => &self.order,
-        };
-        for index in marked {
-            self.is_contended[*index] = true;
+    fn restart(&mut self) {
+        if let Contention::Locking(_) = self.contention {
+            return self.restart_with_locks();
         }
+        self.discards = self.discard_steps();
+        self.begin_attempt();
     }
 
-    fn restart(&mut self) {
+    fn restart_with_locks(&mut self) {
         self.discards = self.discard_steps();
+        // The locks have an attempt of their own, so that a late release discards no intent (TRANSACTIONS.md, rule 6).
+        self.owner.attempt = self.owner.attempt.next();
+        let mut lock_owner = self.owner.clone();
+        self.begin_attempt();
+        if failpoints::is_planted(PlantedBug::LockAsThePreparingAttempt) {
+            lock_owner = self.owner.clone();
+        }
+        self.contention = Contention::Locking(KeyLocks::new(&self.plan, lock_owner));
+    }
+
+    fn begin_attempt(&mut self) {
         self.keys.fill(KeyState::Untouched);
         self.item_replies.clear();
         self.owner.attempt = self.owner.attempt.next();

@@ -10,9 +10,10 @@ use crate::auth::Principal;
 use crate::bucket::Bucket;
 use crate::coordination::check_item;
 use crate::keyspace::Keyspace;
-use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
+use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX_OF_1_1};
 use crate::message::client::{BucketKey, ItemAction, RequestError, TransactItem};
 use crate::message::encode;
+use crate::message::hello::VERSION_OF_1_2;
 use crate::message::transaction::KeyAddress;
 use crate::node::ClusterId;
 use crate::register::Round;
@@ -30,6 +31,8 @@ pub struct Plan {
     pub canonical_digest: u64,
     /// Each round below this one has begun before the last creation, truncation or restore of any linearizable bucket.
     pub(super) round_floor: Round,
+    /// Whether the proposers know the step that locks a key without waiting.
+    pub(super) may_try_locks: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -48,7 +51,7 @@ impl Plan {
     /// Fails with `BadTransaction`, or with the error that an operation on a single key would get.
     pub fn new(ring: &Ring, items: Vec<TransactItem>) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
-        Self::check_len(items.len())?;
+        Self::check_len(ring, items.len())?;
         let bytes: usize = items.iter().map(TransactItem::bytes).sum();
         if bytes > TRANSACTION_BYTES_MAX {
             return Err(bad(format!("its {bytes} bytes are over the limit of {TRANSACTION_BYTES_MAX}: split it")));
@@ -67,13 +70,22 @@ impl Plan {
             planned.push(PlannedItem { bucket, item });
         }
         let round_floor = Round::at(WallTime(ring.layout().state().epoch.metadata.round_floor_ms));
-        Ok(Self { items: planned, digest, canonical_digest: digest, round_floor })
+        let may_try_locks = ring.active_version() >= VERSION_OF_1_2;
+        Ok(Self { items: planned, digest, canonical_digest: digest, round_floor, may_try_locks })
+    }
+
+    /// The most keys of a transaction in the active cluster version.
+    pub fn keys_max(ring: &Ring) -> usize {
+        if ring.active_version() >= VERSION_OF_1_2 { TRANSACTION_KEYS_MAX } else { TRANSACTION_KEYS_MAX_OF_1_1 }
     }
 
     /// Refuses a transaction without keys, or with too many.
-    pub fn check_len(keys: usize) -> Result<(), RequestError> {
+    pub fn check_len(ring: &Ring, keys: usize) -> Result<(), RequestError> {
         if !(1..=TRANSACTION_KEYS_MAX).contains(&keys) {
             return Err(bad(format!("it has {keys} keys, outside the limits of 1 to {TRANSACTION_KEYS_MAX}")));
+        }
+        if keys > TRANSACTION_KEYS_MAX_OF_1_1 {
+            ring.require_version(VERSION_OF_1_2, "a transaction of over 100 keys")?;
         }
         Ok(())
     }

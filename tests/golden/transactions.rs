@@ -132,6 +132,7 @@ fn steps() -> Vec<(&'static str, Step)> {
         ("prepare a write", Step::Prepare(write)),
         ("prepare a read", Step::Prepare(read)),
         ("reserve a key", Step::Reserve(owner())),
+        ("try to reserve a key", Step::TryReserve(owner())),
         ("apply an intent", Step::Resolve { attempt: ATTEMPT, committed: Some(9) }),
         ("discard an intent", Step::Resolve { attempt: ATTEMPT, committed: None }),
     ];

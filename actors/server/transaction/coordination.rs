@@ -251,7 +251,7 @@ impl Transactions {
             envelope.trace.count(|costs| costs.records += items.len() as u64);
         }
         let principal = envelope.authority.map_or(Principal::Anonymous, |authority| authority.principal);
-        Plan::check_len(items.len())?;
+        Plan::check_len(&shards.ring.read(), items.len())?;
         for item in &items {
             let kind = if item.action.is_check() { Get::KIND } else { Put::KIND };
             self.auth.authorize_principal(&principal, kind, Some(&item.bucket))?;
@@ -315,11 +315,16 @@ async fn run(
     client: oneshot::Sender<TransactionOutcome>,
 ) {
     let mut shown = Shown { steps, attempt: transaction.attempt().number };
+    let mut shown_locks: Option<Shown<'_>> = None;
     let outcome = loop {
         if shown.attempt != transaction.attempt().number {
             shown = Shown { steps, attempt: transaction.attempt().number };
+            shown_locks = transaction.lock_attempt().map(|attempt| Shown { steps, attempt: attempt.number });
         }
         shown.note_progress();
+        if let Some(shown_locks) = &shown_locks {
+            shown_locks.note_progress();
+        }
         let replies = steps.send(&transaction.steps(), deadline, Some(&held)).await;
         if let Some(outcome) = transaction.advance(replies) {
             break outcome;
@@ -329,9 +334,14 @@ async fn run(
     let _ = client.send(TransactionOutcome { committed: outcome, item_replies: transaction.take_item_replies() });
     drop(held);
     steps.counters.lock().restarts += transaction.restarts();
+    drop(shown_locks);
+    let (releases, deadline) = (transaction.lock_releases(), steps.shards.clock.now().after(CLEANUP_TIME));
+    if !releases.is_empty() {
+        // A resolver removes the key locks that remain.
+        steps.send(&releases, deadline, None).await;
+    }
     if let Some(resolution) = transaction.into_resolution() {
         shown.note_progress();
-        let deadline = steps.shards.clock.now().after(CLEANUP_TIME);
         if let Err(error) = steps.resolve(resolution, deadline, || shown.note_progress()).await {
             tracing::debug!(%error, "a transaction has left intents for others to resolve");
         }
@@ -341,18 +351,15 @@ async fn run(
 /// Takes the key locks, and releases them once the snapshot was read and the client has had its time.
 async fn hold(
     shown: Shown<'_>,
-    locks: transaction::KeyLocks,
+    mut locks: transaction::KeyLocks,
     time: Duration,
     deadline: Moment,
     reader: oneshot::Sender<Result<oneshot::Sender<()>, RequestError>>,
 ) {
     let mut failure = None;
-    for step in locks.steps() {
+    while failure.is_none() && !locks.are_all_locked() {
         shown.note_progress();
-        if let Some(Err(error)) = shown.steps.send(&[step], deadline, None).await.pop() {
-            failure = Some(RequestError::TransactionAborted { cause: format!("a key was not reserved: {error}") });
-            break;
-        }
+        failure = locks.advance(shown.steps.send(&locks.steps(), deadline, None).await).err();
     }
     shown.note_progress();
     match failure {

@@ -137,7 +137,7 @@ impl Steps {
 /// The intents and transaction records of a truncated or deleted bucket are gone with it.
 fn reply_of_deleted_bucket(step: &Step) -> Result<StepReply, RequestError> {
     match step {
-        Step::Prepare(_) | Step::Reserve(_) => {
+        Step::Prepare(_) | Step::Reserve(_) | Step::TryReserve(_) => {
             Err(RequestError::TransactionAborted { cause: "a bucket was truncated or deleted".to_owned() })
         }
         Step::Resolve { .. } => Ok(StepReply::Resolved),

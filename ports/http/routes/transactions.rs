@@ -20,7 +20,7 @@ use crate::route::{Action, Content, Route};
 /// The longest body of a transaction: one value of the default limit in base64, and more.
 const BODY_LEN_MAX: usize = 2 * 1024 * 1024;
 
-/// 1 to 100 items with distinct keys, of linearizable buckets.
+/// 1 to 1000 items with distinct keys, of linearizable buckets.
 #[derive(Deserialize, JsonSchema)]
 struct Transaction {
     items: Vec<TransactionItem>,
@@ -67,7 +67,7 @@ struct CommittedItem {
     total: Option<i64>,
 }
 
-/// 1 to 100 distinct keys of linearizable buckets.
+/// 1 to 1000 distinct keys of linearizable buckets.
 #[derive(Deserialize, JsonSchema)]
 struct SnapshotKeys {
     keys: Vec<SnapshotKey>,

@@ -16,7 +16,7 @@ use crate::message::client::{
     self, ClientReply, Condition, Deleted, ErrorKind, Expiry, Explain, Get, Got, ItemAction, ItemCondition, Part, Put,
     PutDone, RequestError, Sibling, Store,
 };
-use crate::message::transaction::{AddressedStep, Step};
+use crate::message::transaction::{AddressedStep, OnConflict, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
 use crate::register::{
@@ -255,7 +255,8 @@ fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result
             (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard)
         }
         Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
-        Step::Reserve(owner) => (TransactionChange::Lock(owner), Guard::Always),
+        Step::Reserve(owner) => (TransactionChange::Lock(owner, OnConflict::Wait), Guard::Always),
+        Step::TryReserve(owner) => (TransactionChange::Lock(owner, OnConflict::Reply), Guard::Always),
         Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
     };
     Ok(Operation { change: Change::Transaction(Arc::new(change)), guard, ..Operation::get() })

@@ -7,8 +7,9 @@ use super::task::{Task, get_with_resolver};
 use crate::auth::Principal;
 use crate::bucket::Bucket;
 use crate::key::BucketId;
-use crate::layout::{Layout, LayoutMember};
+use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Phase};
 use crate::message::client::{ItemAction, Sibling, TransactItem};
+use crate::message::hello::PROTOCOL_VERSIONS;
 use crate::message::transaction::{AttemptId, IntentOwner, KeyAddress, TransactionRecord};
 use crate::node::{ClusterId, NodeId};
 use crate::ring::Ring;
@@ -57,7 +58,9 @@ pub(super) fn transfer(amount: i64) -> Vec<TransactItem> {
 pub(super) fn plan(items: Vec<TransactItem>) -> Plan {
     let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
     let bucket = Bucket { id: ACCOUNTS, conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(3) };
-    Plan::new(&Ring::new(Arc::new(Layout::first(vec![member], 0)), [bucket]), items).unwrap()
+    let epoch = Epoch::founded(vec![member], 0, PROTOCOL_VERSIONS.max);
+    let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
+    Plan::new(&Ring::new(Arc::new(layout), [bucket]), items).unwrap()
 }
 
 fn record_key(request: u128) -> KeyAddress {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::message::client::{Expiry, Got, ItemAction, ItemCondition};
-use crate::message::transaction::{IntentOwner, KeyAddress, Prepare, Step, StepReply};
+use crate::message::transaction::{IntentOwner, KeyAddress, OnConflict, Prepare, Step, StepReply};
 use crate::register::{
     Ballot, Change, DedupPolicy, Guard, Operation, Outcome, Payload, Proposal, Register, Round, TransactionChange,
     apply,
@@ -76,7 +76,8 @@ impl Registers {
             }
             Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
             Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
-            Step::Reserve(owner) => (TransactionChange::Lock(owner), Guard::Always),
+            Step::Reserve(owner) => (TransactionChange::Lock(owner, OnConflict::Wait), Guard::Always),
+            Step::TryReserve(owner) => (TransactionChange::Lock(owner, OnConflict::Reply), Guard::Always),
         };
         let operation = self.operation(Change::Transaction(Arc::new(change)), guard);
         match *self.run(key, operation)?.payload.unwrap() {

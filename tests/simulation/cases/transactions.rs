@@ -15,7 +15,7 @@ use cartwheel::message::client::{
     ItemAction, ItemCondition, Operation, Put, QuorumOptions, RequestError, TransactItem,
 };
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
-use cartwheel::message::transaction::{AddressedStep, AttemptId, KeyAddress, Step, StepReply};
+use cartwheel::message::transaction::{AddressedStep, AttemptId, KeyAddress, RecordStep, Step, StepReply};
 use cartwheel::message::{decode_value, encode};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -175,6 +175,40 @@ impl Stage {
         Ok(self.expect("an abandoned reservation", &[("reserved", 2)]).await?)
     }
 
+    /// A transaction meets three rivals in turn, and so locks its keys. Its releases come again after its prepares.
+    async fn locks_after_conflicts(&self) -> ClientResult {
+        let keys = ["wide-a", "wide-b", "wide-c", "wide-d", "wide-e"];
+        let (mut own, mut releases) = (self.transaction(keys.map(add).into()), Vec::new());
+        let mut rivals = vec!["wide-c", "wide-c", "wide-a"];
+        loop {
+            let steps = own.steps();
+            match steps.last().map(|(_, step)| step) {
+                Some(Step::Record(_, RecordStep::Decide { .. })) | None => break,
+                Some(Step::Prepare(_) | Step::TryReserve(_)) if steps.len() > 1 && !rivals.is_empty() => {
+                    self.prepared(Vec::from_iter(rivals.pop().map(add))).await?;
+                }
+                // The wait for the third rival.
+                Some(Step::Reserve(_)) if rivals.is_empty() => {
+                    releases = steps[..steps.len() - 1].to_vec();
+                    self.send(&releases).await?;
+                    let mut higher = self.transaction(vec![add("wide-e"), add("wide-f")]);
+                    self.advance(&mut higher).await?;
+                    if self.send(&higher.steps()).await?[0] == StepReply::Conflict {
+                        self.cluster.fail("a transaction waits for a key while it has locked a higher one");
+                    }
+                    self.total("wide-e").await?;
+                }
+                _ => {}
+            }
+            self.advance(&mut own).await?;
+        }
+        self.send(&releases).await?;
+        if own.lock_attempt().is_none() || !self.commits(&mut own).await? {
+            self.cluster.fail("a transaction with three conflicts has not committed under key locks");
+        }
+        Ok(self.expect("a late release of key locks", &keys.map(|key| (key, 1))).await?)
+    }
+
     async fn write_skew(&self) -> ClientResult {
         let (mut one, _) = self.prepared(vec![check_absent("skew-a"), add("skew-b")]).await?;
         let mut other = self.transaction(vec![add("skew-a"), check_absent("skew-c")]);
@@ -296,6 +330,10 @@ pub fn executions(seed: u64) -> Simulation {
         stage.retries().await?;
         stage.snapshot().await
     })
+}
+
+pub fn locks_after_conflicts(seed: u64) -> Simulation {
+    cluster(seed).client("coordinator", async |cluster| Stage::new(cluster, 3).await?.locks_after_conflicts().await)
 }
 
 pub fn stuck_intent(seed: u64) -> Simulation {

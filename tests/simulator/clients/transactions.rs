@@ -23,6 +23,9 @@ const LEDGER: &str = "ledger";
 const ACCOUNTS: [&str; 4] = ["ann/balance", "bob/balance", "cy/balance", "di/balance"];
 const LISTS: [&str; 4] = ["lists/a", "lists/b", "c/list", "d/list"];
 
+/// The keys that each wide transaction increments: more than release 1.1 allows.
+const WIDE_KEYS: usize = 102;
+
 pub(super) struct TransactionWorker<'a> {
     cluster: &'a Cluster,
     client: Client,
@@ -78,6 +81,10 @@ impl TransactionWorker<'_> {
     }
 
     async fn step(&mut self, partition: &mut Partition<'_>) {
+        // A wide transaction costs as much as 30 others.
+        if Dice::new(self.cluster.seed, "wide transactions").one_in(3) && self.dice.one_in(24) {
+            return self.wide_transfer().await;
+        }
         match self.dice.below(16) {
             0..3 => self.transfer().await,
             3 => self.empty_an_account().await,
@@ -128,6 +135,25 @@ impl TransactionWorker<'_> {
             Some(Some(total)) => (*least, *greatest) = (*total, *greatest + 1),
             Some(None) => {}
             None => *greatest += i64::from(may_count),
+        }
+    }
+
+    /// A transfer that also increments all wide keys, whose totals must therefore be equal.
+    async fn wide_transfer(&mut self) {
+        let accounts = self.some_of(ACCOUNTS, 2);
+        let keys = Vec::from_iter((0..WIDE_KEYS).map(|number| format!("wide-{}/{number}", number % 8)));
+        self.cluster.history.borrow_mut().partitioned_keys.extend(keys.iter().map(|key| BucketKey::new(LEDGER, key)));
+        let mut items = Vec::from_iter(keys.iter().map(|key| self.ledger.item(key).add(1)));
+        items.extend([self.ledger.item(accounts[0]).add(-1), self.ledger.item(accounts[1]).add(1)]);
+        let outcome = self.client.transact(items).timeout(self.timeout).await;
+        self.cluster.note(&format!("wide transfer between {accounts:?}: {:?}", outcome.as_ref().err()));
+        let Ok(results) = outcome else {
+            return;
+        };
+        self.cluster.happened("a wide transaction");
+        let totals = Vec::from_iter(results[..WIDE_KEYS].iter().map(|result| result.total));
+        if totals.iter().any(|total| *total != totals[0]) {
+            self.cluster.fail(format!("an earlier wide transaction has taken effect in part: {totals:?}"));
         }
     }
 

@@ -74,7 +74,7 @@ class Client(BaseClient):
         request_id: str | bytes | None = None,
         timeout: Duration | None = None,
     ) -> list[ItemResult]:
-        """Applies actions to up to 100 distinct keys, all or none, and returns a result for each.
+        """Applies actions to up to 1000 distinct keys, all or none, and returns a result for each.
 
         Transactions are strictly serializable with each other, and with the operations on single
         keys. If a condition is false, `TransactionFailed` names the item.
@@ -88,7 +88,7 @@ class Client(BaseClient):
     def snapshot(
         self, items: Iterable[Item[T]], *, timeout: Duration | None = None
     ) -> list[Object[T]]:
-        """Reads up to 100 distinct keys as they all were at one instant."""
+        """Reads up to 1000 distinct keys as they all were at one instant."""
         steps = transaction_item.snapshot(
             self._transactions, items, self._exchange.deadline(timeout)
         )
