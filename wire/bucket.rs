@@ -97,7 +97,7 @@ pub enum RedisAtomicity {
     /// As a transaction within the limits of one, and otherwise key by key.
     #[default]
     Transaction,
-    /// As a transaction within the limits of one. Any other write to several keys is refused.
+    /// As a transaction within the limits of one. Beyond them, deletes run key by key, and other writes are refused.
     Strict,
     /// Always key by key, which is cheaper.
     Batch,

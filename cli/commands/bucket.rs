@@ -131,9 +131,9 @@ struct Create {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Atomicity {
-    /// As a transaction; key by key above 100 keys or 8 MiB
+    /// As a transaction; key by key above 1000 keys or 8 MiB
     Transaction,
-    /// As a transaction; refuse a write that is too large for one
+    /// As a transaction; refuse a write that is too large for one, except a DEL
     Strict,
     /// Always key by key, which is cheaper
     Batch,

@@ -44,9 +44,8 @@ impl Database<'_> {
                 used: Vec::new(),
                 connection,
             };
-            self.clone()
-                .lead(GroupCommit::new(self.bucket.name.clone(), self.environment(), leader, origin, member))
-                .await;
+            let (bucket, keys_max) = (self.bucket.name.clone(), self.shared.transaction_keys_max());
+            self.clone().lead(GroupCommit::new(bucket, keys_max, self.environment(), leader, origin, member)).await;
             let turn = match timeout_at(self.deadline, &mut told).await {
                 Ok(turn) => turn,
                 Err(_) if queues.lock().withdraw(|member| Arc::ptr_eq(&member.batch, batch)) => {

@@ -78,7 +78,7 @@ impl Replies {
     fn insert(&mut self, group: &Group, replies: impl IntoIterator<Item = Reply>) {
         for (call, reply) in group.calls.iter().zip(replies) {
             self.bytes += reply.size();
-            if matches!(call.call.name(), "get" | "mget" | "hget") {
+            if call.call.is_lookup() {
                 self.hits += u64::from(matches!(reply, Reply::Bulk(_)));
                 self.misses += u64::from(reply == Reply::Nil);
             }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, RedisAtomicity};
 use crate::layout::{Epoch, Metadata};
 use crate::limits::{KEY_LEN_CEILING, N_DEFAULT, VALUE_LEN_CEILING};
 use crate::message::client::RequestError;
@@ -34,6 +34,7 @@ pub fn default_database(number: u8) -> Bucket {
         key_len_max: KEY_LEN_CEILING,
         value_len_max: VALUE_LEN_CEILING,
         redis_database: Some(number),
+        redis_atomicity: RedisAtomicity::Strict,
         ..Bucket::default_bucket(N_DEFAULT)
     }
 }

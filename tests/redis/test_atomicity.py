@@ -4,6 +4,8 @@ import json
 import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from random import Random
+from threading import Event
 
 import pytest
 import redis
@@ -72,7 +74,7 @@ def test_150_connections_on_one_hot_key_get_no_error(connect, kind):
     ("fault", "error"),
     [
         ("string.rep('x', 2^27)", "64 MiB"),
-        ("for i = 1, 100 do redis.call('set', i, 1) end", "CROSSSLOT"),
+        ("for i = 1, 1000 do redis.call('set', i, 1) end", "CROSSSLOT"),
         ("redis.call('set', ('k'):rep(70000), 1)", "70000"),
     ],
 )
@@ -103,8 +105,8 @@ def test_exec_notices_a_change_of_any_watched_key(connect):
 
 def test_a_failed_watch_aborts_its_own_transaction_and_not_the_next_one_of_its_pool(cluster):
     with redis.Redis(port=port_of(cluster), max_connections=1) as pool:
-        with pytest.raises(redis.RedisError, match="at most the 100 keys"), pool.pipeline() as failing:
-            failing.watch(*(f"pooled:{number}" for number in range(101)))
+        with pytest.raises(redis.RedisError, match="at most the 1000 keys"), pool.pipeline() as failing:
+            failing.watch(*(f"pooled:{number}" for number in range(1001)))
             failing.multi()
             failing.incr("pooled").execute()
         assert pool.pipeline().incr("pooled").execute() == [1]
@@ -117,17 +119,76 @@ def test_a_script_keeps_its_order_in_a_pipeline_when_a_rare_branch_first_writes_
     assert seen == [NIL, NIL, NIL, NIL, b"1"]
 
 
-def test_beyond_a_transaction_a_batch_runs_key_by_key_unless_its_database_is_strict(cluster, connect):
+def test_beyond_a_transaction_a_new_database_refuses_all_writes_but_deletes(cluster, connect):
     policy = ["--linearizable", "--redis-database=20", f"--value-len-max={8 * MIB}"]
-    cluster.create_bucket("whole", *policy, "--redis-atomicity=strict")
-    usual, strict = connect(), connect(database=20)
-    for words in (pairs("wide", 101), pairs("heavy", 3, bytes(3 * MIB))):
-        assert usual(["MSET", *words]) == "OK" and usual(["DEL", *words[::2]]) == len(words) // 2
-        refused = strict(["MSET", *words])
+    cluster.create_bucket("lenient", *policy, "--redis-atomicity=transaction")
+    new, lenient = connect(), connect(database=20)
+    for words in (pairs("wide", 1001), pairs("heavy", 3, bytes(3 * MIB))):
+        assert lenient(["MSET", *words]) == "OK" and lenient(["DEL", *words[::2]]) == len(words) // 2
+        refused = new(["MSET", *words])
         assert refused.code == "CROSSSLOT" and "strict" in refused
-        assert strict(["EXISTS", *words[::2]]) == 0
-    assert strict(["MSET", *pairs("wide", 100)]) == "OK"
-    assert usual(["MSETNX", *pairs("wide", 101)]).code == "CROSSSLOT"
+        assert new(["EXISTS", *words[::2]]) == 0
+    keys = pairs("wide", 1001)[::2]
+    assert "CROSSSLOT" in new.pipeline("MULTI", *(["INCR", key] for key in keys), "EXEC")[-1]
+    assert new(["MSET", *pairs("wide", 1000)]) == "OK"
+    assert new(["MGET", *keys]) == [b"1"] * 1000 + [NIL]
+    assert new(["DEL", *keys]) == 1000
+    assert lenient(["MSETNX", *pairs("wide", 1001)]).code == "CROSSSLOT"
+
+
+def test_a_script_invalidates_a_tag_of_150_items(connect):
+    client, words = connect(), pairs("tagged", 150)
+    assert client.pipeline(["MSET", *words], ["SADD", "tag", *words[::2]]) == ["OK", 150]
+    invalidate = "return redis.call('del', KEYS[1], unpack(redis.call('smembers', KEYS[1])))"
+    assert client(["EVAL", invalidate, 1, "tag"]) == 151
+
+
+def test_a_wide_transaction_commits_beside_narrow_ones_and_none_of_them_fails(connect):
+    keys, has_ended = pairs("crowded", 300)[::2], Event()
+
+    def narrow(number):
+        client, draw, count = connect(number % 3 + 1), Random(number), 0
+        while not has_ended.is_set():
+            reply = client.pipeline("MULTI", *(["INCR", key] for key in draw.sample(keys, 2)), "EXEC")[-1]
+            assert isinstance(reply, list), reply
+            count += 2
+        return count
+
+    with ThreadPoolExecutor(4) as threads:
+        counts, client = threads.map(narrow, range(4)), connect()
+        replies = [client.pipeline("MULTI", *(["INCR", key] for key in keys), "EXEC")[-1] for _ in range(2)]
+        has_ended.set()
+        assert all(isinstance(reply, list) for reply in replies), replies
+        assert sum(counts) + 2 * len(keys) == sum(map(int, client(["MGET", *keys])))
+
+
+def test_mget_sees_no_part_of_an_mset(connect):
+    def write():
+        client = connect(2)
+        for value in range(60):
+            assert client(["MSET", *pairs("torn", 8, value)]) == "OK"
+
+    with ThreadPoolExecutor(1) as thread:
+        writes, client = thread.submit(write), connect()
+        while not writes.done():
+            assert len(set(client(["MGET", *pairs("torn", 8)[::2]]))) == 1
+        writes.result()
+
+
+def test_pipelined_transactions_share_a_commit_in_their_order_and_fail_alone(tmp_path):
+    with Target(tmp_path, settings={"ring.partitions": 16}) as node:
+        client = node.redis()
+        assert client("MSET a 0 b 0") == "OK"
+        before = node.metric("requests_total", kind="transaction")
+        msets = [["MSET", *pairs(f"piped:{number}", 2)] for number in range(100)]
+        assert client.pipeline(*msets) == ["OK"] * 100
+        assert 1 <= node.metric("requests_total", kind="transaction") - before <= 3
+
+        transfer = ["MULTI", "DECR a", "INCR b", "EXEC"]
+        replies = client.pipeline(*transfer, *transfer, "MSETNX a 1 c 1", "RENAME b c", "MGET a b", "GET c", "MGET b c")
+        assert [replies[3], *replies[7:]] == [[-1, 1], [-2, 2], 0, "OK", [b"-2", NIL], b"2", [NIL, b"2"]]
+        first, long, last = client.pipeline("MSET d 1 e 1", ["MSET", "k" * 70_000, 1, "d", 2], "DEL d e f")
+        assert (first, long.code, last) == ("OK", "ERR", 2)
 
 
 def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):
@@ -237,12 +298,13 @@ def test_commands_that_run_key_by_key_against_the_atomicity_of_their_bucket_are_
 
     with Target(tmp_path, settings={"ring.partitions": 16}) as node:
         node.create_bucket("batched", "--linearizable", "--redis-database=1", "--redis-atomicity=batch")
-        client = node.redis()
-        run_on_many_keys(client, 100)
-        run_on_many_keys(node.redis(1), 101)
+        node.create_bucket("lenient", "--linearizable", "--redis-database=2", "--redis-atomicity=transaction")
+        client = node.redis(2)
+        run_on_many_keys(client, 1000)
+        run_on_many_keys(node.redis(1), 1001)
         assert (counted(), reported()) == (0, set())
 
-        run_on_many_keys(client, 101)
+        run_on_many_keys(client, 1001)
         assert [counted(command=command) for command in ("exec", "mset", "del")] == [1, 1, 1]
         assert reported() == {"exec", "mset", "del"}
 

@@ -9,7 +9,6 @@ use crate::shape::{Calls, Shape};
 use crate::table::Effect;
 use crate::watched::Watched;
 use cartwheel::bucket::{Bucket, RedisAtomicity};
-use cartwheel::limits::TRANSACTION_KEYS_MAX;
 
 /// The commands that run together: those that have arrived in one pipeline, or those between `MULTI` and `EXEC`.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +33,54 @@ pub enum Placement {
     Refused(Failure),
 }
 
+/// What decides the [`Placement`] of commands, besides the commands.
+#[derive(Clone, Copy, Debug)]
+pub struct AtomicityRules<'a> {
+    pub bucket: &'a Bucket,
+    /// The setting `redis.multi_key_writes`.
+    pub allows_batches: bool,
+    /// The most keys of a transaction.
+    pub keys_max: usize,
+}
+
 impl Batch {
+    /// Adds the commands of another batch after those of this one.
+    pub fn append(&mut self, other: &Self) {
+        self.calls.extend_from_slice(&other.calls);
+        self.shapes.extend_from_slice(&other.shapes);
+    }
+
+    /// An upper bound on the keys of the commands; `None` if a script may use any number.
+    pub(crate) fn keys_at_most(&self) -> Option<usize> {
+        let mut keys = self.calls.len();
+        for shape in &self.shapes {
+            match shape {
+                Shape::Joint { arguments, .. } => keys += arguments.len(),
+                Shape::Script { .. } => return None,
+                _ => {}
+            }
+        }
+        Some(keys)
+    }
+
+    fn only_deletes(&self) -> bool {
+        self.calls.iter().all(|(_, call)| call.name() == "del")
+    }
+
+    /// The lookups of `GET`, `MGET` and `HGET` that have found a value, and those that have not, by the commands' replies.
+    pub fn hits_and_misses(&self, replies: &[Reply]) -> (u64, u64) {
+        let (mut hits, mut misses, mut calls) = (0, 0, &self.calls[..]);
+        for (shape, reply) in self.shapes.iter().zip(replies) {
+            let own = calls.split_off(..shape.calls()).unwrap_or_default();
+            if own.first().is_some_and(|(_, call)| call.is_lookup()) {
+                let found = if let Reply::Array(found) = reply { found } else { std::slice::from_ref(reply) };
+                hits += found.iter().filter(|reply| matches!(reply, Reply::Bulk(_))).count() as u64;
+                misses += found.iter().filter(|reply| **reply == Reply::Nil).count() as u64;
+            }
+        }
+        (hits, misses)
+    }
+
     pub fn writes(&self) -> bool {
         let writes_without_calls = |shape: &Shape| match shape {
             Shape::Joint { writes, .. } => *writes,
@@ -55,8 +101,9 @@ impl Batch {
         self.keys(watched) <= 1 && !self.shapes.iter().any(Shape::needs_transaction)
     }
 
-    /// Decides how to run one command, or those of an `EXEC`. `allows_batches` is the setting `redis.multi_key_writes`.
-    pub fn placement(&self, watched: Option<&Watched>, bucket: &Bucket, allows_batches: bool) -> Placement {
+    /// Decides how to run one command, or those of an `EXEC`.
+    pub fn placement(&self, watched: Option<&Watched>, rules: AtomicityRules<'_>) -> Placement {
+        let AtomicityRules { bucket, keys_max, .. } = rules;
         if self.is_on_one_key(watched) {
             return Placement::ByKey;
         }
@@ -64,31 +111,25 @@ impl Batch {
         let needs_transaction = self.shapes.iter().any(Shape::needs_transaction);
         let cause = if !bucket.is_linearizable() {
             format!("the bucket {:?} is not linearizable", bucket.name)
-        } else if keys > TRANSACTION_KEYS_MAX {
-            format!("{keys} keys are over the limit of {TRANSACTION_KEYS_MAX} for a transaction")
+        } else if keys > keys_max {
+            format!("{keys} keys are over the limit of {keys_max} for a transaction")
         } else if bucket.redis_atomicity == RedisAtomicity::Batch && !needs_transaction && watched.is_none() {
             format!("the bucket {:?} has the Redis atomicity `batch`", bucket.name)
         } else {
             return Placement::Transaction;
         };
-        self.without_transaction(watched, bucket, allows_batches, &cause)
+        self.without_transaction(watched, rules, &cause)
     }
 
     /// Decides whether commands that can't be a transaction, for this `cause`, run key by key or are refused.
-    pub fn without_transaction(
-        &self,
-        watched: Option<&Watched>,
-        bucket: &Bucket,
-        allows_batches: bool,
-        cause: &str,
-    ) -> Placement {
+    pub fn without_transaction(&self, watched: Option<&Watched>, rules: AtomicityRules<'_>, cause: &str) -> Placement {
         let refuser = if watched.is_some() || self.shapes.iter().any(Shape::needs_transaction) {
             "it can't run key by key"
         } else if !self.writes() {
             return Placement::ByKey;
-        } else if bucket.redis_atomicity == RedisAtomicity::Strict {
+        } else if rules.bucket.redis_atomicity == RedisAtomicity::Strict && !self.only_deletes() {
             "the bucket's Redis atomicity `strict` refuses to run it key by key"
-        } else if !allows_batches {
+        } else if !rules.allows_batches {
             "the setting redis.multi_key_writes refuses to run it key by key"
         } else {
             return Placement::ByKey;
@@ -133,7 +174,8 @@ mod tests {
         let arguments = Vec::from_iter((0..keys).map(|key| key.to_string().into()));
         let shape = KeysCommand::named(name.as_bytes()).unwrap().plan(&arguments, &mut batch.calls).unwrap();
         batch.shapes.push(shape);
-        batch.placement(None, &Bucket { redis_atomicity, ..default_database(0) }, true)
+        let bucket = &Bucket { redis_atomicity, ..default_database(0) };
+        batch.placement(None, AtomicityRules { bucket, allows_batches: true, keys_max: 100 })
     }
 
     #[test]
@@ -144,6 +186,9 @@ mod tests {
         assert_eq!(placed("del", 101, Transaction), Placement::ByKey);
         assert_eq!(placed("del", 2, Batch), Placement::ByKey);
         assert_eq!(placed("rename", 2, Batch), Placement::Transaction);
-        assert!(matches!(placed("del", 101, Strict), Placement::Refused(_)));
+        assert_eq!(placed("del", 101, Strict), Placement::ByKey);
+        assert!(matches!(placed("mset", 202, Strict), Placement::Refused(_)));
+        assert_eq!(placed("mget", 100, Strict), Placement::Transaction);
+        assert_eq!(placed("mget", 101, Strict), Placement::ByKey);
     }
 }

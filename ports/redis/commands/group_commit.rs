@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::client::{ItemAction, RequestError, Transact, TransactItem};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::transaction::KeyLocks;
@@ -33,7 +32,7 @@ use crate::{
 /// After a run of this time, the remaining members wait for the next commit, so that a run ends before its locks do.
 const RUN_TIME: Duration = Duration::from_millis(250);
 
-/// Keys are locked one after the other, so a group with over `FEW_KEYS` keys locks only the hot ones, until it has lost
+/// Each key lock costs a write, so a group with over `FEW_KEYS` keys locks only the hot ones, until it has lost
 /// `FEW_RACES` races.
 const FEW_KEYS: usize = 8;
 const FEW_RACES: usize = 3;
@@ -136,6 +135,8 @@ pub struct GroupCommit<C, Q> {
     pub deadline: Moment,
     pub reports: Vec<Report<C>>,
     bucket: String,
+    /// The most keys of a transaction.
+    keys_max: usize,
     origin: Origin,
     phase: Phase<C>,
     members: Vec<Member<C>>,
@@ -152,13 +153,21 @@ pub struct GroupCommit<C, Q> {
 }
 
 impl<C, Q: Queue<C>> GroupCommit<C, Q> {
-    pub fn new(bucket: String, environment: Environment, queue: Q, origin: Origin, leader: Member<C>) -> Self {
+    pub fn new(
+        bucket: String,
+        keys_max: usize,
+        environment: Environment,
+        queue: Q,
+        origin: Origin,
+        leader: Member<C>,
+    ) -> Self {
         Self {
             queue,
             last_try: Duration::ZERO,
             deadline: leader.deadline,
             reports: Vec::new(),
             bucket,
+            keys_max,
             origin,
             phase: Phase::Idle,
             members: vec![leader],
@@ -251,7 +260,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
 
     fn begin_pass(&mut self) -> Step {
         self.dismiss_late_members(TIME_TO_START);
-        let mut keys = Keys::new(self.environment, TRANSACTION_KEYS_MAX);
+        let mut keys = Keys::new(self.environment, self.keys_max);
         for (key, value, version) in &self.snapshot.keys {
             keys.add(key.clone(), value.clone(), *version);
         }
@@ -337,9 +346,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
 
     fn commit(&mut self, keys: Keys) -> Result<Step, NotCommitted> {
         if keys.excess.is_some() {
-            return Err(NotCommitted::TooLarge(format!(
-                "it uses over the {TRANSACTION_KEYS_MAX} keys of a transaction"
-            )));
+            return Err(NotCommitted::TooLarge(format!("it uses over the {} keys of a transaction", self.keys_max)));
         }
         if keys.is_overworked() {
             return Err(NotCommitted::TooLarge("its replies and its work are over the limit of 32 MiB".to_owned()));
@@ -351,7 +358,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
             return Ok(self.end(Ok(Arc::default())));
         }
         let (near_limit, used) = (keys.near_limit(), keys.used());
-        let items = self.snapshot.items_of(keys, &self.bucket)?;
+        let items = self.snapshot.items_of(keys, &self.bucket, self.keys_max)?;
         self.phase = Phase::Committing(Commit {
             items: items.iter().map(|item| (item.key.clone(), item.action != ItemAction::Check)).collect(),
             stores_a_value: items.iter().any(|item| matches!(item.action, ItemAction::Store { .. })),
@@ -456,8 +463,9 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
         self.try_began = self.now;
         // The transactions that have arrived during the wait for the locks would otherwise wait for all nodes again.
         if self.snapshot.is_locked(self.now) && self.admit_waiting() {
+            let mut seen = BTreeSet::from_iter(wanted.clone());
             for key in self.members.iter().flat_map(|member| &member.used) {
-                if wanted.len() < TRANSACTION_KEYS_MAX && !wanted.contains(key) {
+                if wanted.len() < self.keys_max && seen.insert(key.clone()) {
                     wanted.push(key.clone());
                 }
             }

@@ -16,6 +16,8 @@ use cartwheel::message::client::{ItemAction, ItemCondition, Sibling, TransactIte
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Keys {
     entries: Vec<Entry>,
+    /// The indexes of the entries, in the order of their names.
+    by_name: Vec<usize>,
     pub(crate) environment: Environment,
     /// The number of further keys that the run may use.
     room: usize,
@@ -61,8 +63,23 @@ impl Keys {
 
     /// Adds the state of a key before the run.
     pub fn add(&mut self, name: Bytes, value: Option<Sibling>, version: u64) {
-        let key = Key::new(value, self.environment);
-        self.entries.push(Entry { name, key, source: Source::Read(version), is_used: false, is_used_by_last: false });
+        self.insert(name, value, Source::Read(version));
+    }
+
+    /// Returns the index of the new entry.
+    fn insert(&mut self, name: Bytes, value: Option<Sibling>, source: Source) -> usize {
+        let (index, key) = (self.entries.len(), Key::new(value, self.environment));
+        self.by_name.insert(self.place_of(&name), index);
+        self.entries.push(Entry { name, key, source, is_used: false, is_used_by_last: false });
+        index
+    }
+
+    fn place_of(&self, name: &Bytes) -> usize {
+        self.by_name.partition_point(|index| self.entries[*index].name < name)
+    }
+
+    fn index_of(&self, name: &Bytes) -> Option<usize> {
+        self.by_name.get(self.place_of(name)).copied().filter(|index| self.entries[*index].name == name)
     }
 
     /// Begins one of several transactions that run one after the other, and share a commit.
@@ -80,7 +97,7 @@ impl Keys {
     }
 
     pub fn is_written(&self, name: &Bytes) -> bool {
-        self.entries.iter().any(|entry| entry.name == name && entry.is_written())
+        self.index_of(name).is_some_and(|index| self.entries[index].is_written())
     }
 
     pub fn seed(&self) -> u64 {
@@ -90,7 +107,7 @@ impl Keys {
     /// Makes the run depend on a key, and returns its version if it was read.
     pub fn watch(&mut self, name: &Bytes) -> Option<u64> {
         self.with(name, |_| Ok(())).ok()?;
-        match self.entries.iter().find(|entry| entry.name == name)?.source {
+        match self.entries[self.index_of(name)?].source {
             Source::Read(version) => Some(version),
             Source::Unknown | Source::Overwritten | Source::Unread => None,
         }
@@ -137,7 +154,7 @@ impl Keys {
         if name.is_empty() {
             return Err("ERR a key can't be empty".into());
         }
-        let found = self.entries.iter().position(|entry| entry.name == name);
+        let found = self.index_of(name);
         if let Some(index) = found
             && self.entries[index].is_used
         {
@@ -149,17 +166,7 @@ impl Keys {
             return Err("ERR too many keys".into());
         }
         self.room -= 1;
-        if found.is_none() {
-            let key = Key::new(None, self.environment);
-            self.entries.push(Entry {
-                name: name.clone(),
-                key,
-                source: Source::Unknown,
-                is_used: false,
-                is_used_by_last: false,
-            });
-        }
-        let index = found.unwrap_or(self.entries.len() - 1);
+        let index = found.unwrap_or_else(|| self.insert(name.clone(), None, Source::Unknown));
         self.entries[index].is_used = true;
         self.entries[index].is_used_by_last = true;
         Ok(index)

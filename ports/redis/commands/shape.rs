@@ -41,6 +41,17 @@ impl Shape {
         matches!(self, Self::AllOrNone(_) | Self::Joint { .. } | Self::Script { .. })
     }
 
+    /// The number of the command's calls.
+    pub(crate) fn calls(&self) -> usize {
+        match self {
+            Self::Ready(_) | Self::Joint { .. } | Self::Script { .. } => 0,
+            Self::One => 1,
+            Self::Array(count) | Self::Sum(count) | Self::Ok(count) | Self::AllSet(count) | Self::AllOrNone(count) => {
+                *count
+            }
+        }
+    }
+
     /// Builds the reply to a command, and takes the replies of its calls from `replies`.
     pub fn reply(self, replies: &mut impl Iterator<Item = Reply>) -> Reply {
         match self {

@@ -1,7 +1,9 @@
 //! The keys that a Redis transaction has read, its key locks, and the items of its commit.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use cartwheel::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
+use cartwheel::limits::TRANSACTION_BYTES_MAX;
 use cartwheel::message::client::{ItemAction, Sibling, Transact, TransactItem};
 use cartwheel::time::Moment;
 use cartwheel::version::RequestId;
@@ -36,18 +38,21 @@ impl Snapshot {
     /// Keeps only the values of the wanted keys that are locked, and returns the other wanted keys. A snapshot read of
     /// busy keys takes intents, which would wait for the transaction's own locks.
     pub fn keep_locked(&mut self, mut wanted: Vec<Bytes>) -> Vec<Bytes> {
-        let locked = self.locks.as_ref().map_or(&[][..], |locks| &locks.keys);
-        self.keys.retain(|(key, ..)| wanted.contains(key) && locked.contains(key));
-        wanted.retain(|key| self.keys.iter().all(|(known, ..)| known != key));
+        let locked = BTreeSet::from_iter(self.locks.iter().flat_map(|locks| &locks.keys));
+        let kept = BTreeSet::from_iter(wanted.iter().filter(|key| locked.contains(key)));
+        self.keys.retain(|(key, ..)| kept.contains(key));
+        let known = BTreeSet::from_iter(self.keys.iter().map(|(key, ..)| key));
+        wanted.retain(|key| !known.contains(key));
         wanted
     }
 
     /// The items that store the changes of a complete run, and end all locks.
-    pub fn items_of(&self, keys: Keys, bucket: &str) -> Result<Vec<TransactItem>, NotCommitted> {
+    pub fn items_of(&self, keys: Keys, bucket: &str, keys_max: usize) -> Result<Vec<TransactItem>, NotCommitted> {
         let mut items = keys.into_items(bucket);
+        let used = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
         // The last run may not have used a locked key.
         for key in self.locks.iter().flat_map(|locks| &locks.keys) {
-            if items.len() < TRANSACTION_KEYS_MAX && items.iter().all(|item| item.key != key) {
+            if items.len() < keys_max && !used.contains(key) {
                 items.push(unlocking(key.clone(), bucket));
             }
         }

@@ -236,6 +236,11 @@ impl Call {
         self.command.since
     }
 
+    /// Whether the call counts as a hit or a miss in `INFO`.
+    pub fn is_lookup(&self) -> bool {
+        matches!(self.name(), "get" | "mget" | "hget")
+    }
+
     pub fn effect(&self) -> Effect {
         let reads = self.has(SetOptions) && strings::set_reads(&self.arguments);
         if reads { Update } else { self.command.effect }

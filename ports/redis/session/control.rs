@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use cartwheel::cluster::RedisDatabase;
-use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel_actors::runtime::tls::Security;
@@ -162,11 +161,10 @@ impl Session<'_> {
         for key in keys {
             watched.add(key);
         }
-        if watched.keys().len() > TRANSACTION_KEYS_MAX {
+        let keys_max = self.shared.transaction_keys_max();
+        if watched.keys().len() > keys_max {
             self.count_refusal("watch");
-            return Err(
-                format!("CROSSSLOT WATCH takes at most the {TRANSACTION_KEYS_MAX} keys of a transaction").into()
-            );
+            return Err(format!("CROSSSLOT WATCH takes at most the {keys_max} keys of a transaction").into());
         }
         self.watched = Some(watched);
         // The reads are only for the versions, which `run` records in `self.watched`.

@@ -17,13 +17,14 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{MEMORY_UNIT, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
-use cartwheel_redis::{Batch, Call, Calls, Effect, Failure, Reply, Shape, Watched, is, printable};
+use cartwheel_redis::{Batch, Call, Calls, Effect, Failure, Neighbours, Reply, Shape, Watched, is, printable};
 use tokio::time::Instant;
 
 use crate::clients::Client;
@@ -63,6 +64,8 @@ pub struct Session<'a> {
     /// The selected database; `None` after a failed `SELECT`. Some clients ignore that error, and would otherwise go on
     /// writing to the previous database.
     database: Option<u8>,
+    /// The atomic commands that precede the open batch.
+    neighbours: Neighbours,
     batch: Batch,
     deadline: Instant,
     transaction: Option<Transaction>,
@@ -104,6 +107,7 @@ impl<'a> Session<'a> {
             caller: login.clone().ok(),
             memory: None,
             database: Some(0),
+            neighbours: Neighbours::default(),
             batch: Batch::default(),
             deadline: Instant::now(),
             transaction: None,
@@ -204,7 +208,7 @@ impl<'a> Session<'a> {
         // Check the client's memory once, when the batch reaches `SHORT_BATCH` commands (each has one shape), and end
         // the batch there if little is left. Between batches the connection can wait for the client to take its
         // replies, which frees memory. Within a batch it can't wait, so commands would fail with `OOM`.
-        if self.batch.shapes.len() == SHORT_BATCH
+        if self.neighbours.len() + self.batch.shapes.len() == SHORT_BATCH
             && self.caller.as_ref().is_some_and(|caller| !caller.account().has_room(SESSION_READ_BYTES_MAX))
         {
             return true;
@@ -218,8 +222,8 @@ impl<'a> Session<'a> {
 
     /// Takes the next command of the connection.
     ///
-    /// Most commands are only queued: in the transaction after `MULTI`, and otherwise in the batch. `EXEC`, control
-    /// commands such as `SELECT`, and changes of subscriptions first flush the batch, and then run at once.
+    /// Most commands are only queued: in the transaction after `MULTI`, and otherwise in the batch. `EXEC` after `WATCH`,
+    /// control commands such as `SELECT`, and changes of subscriptions first flush the batch, and then run at once.
     pub async fn accept(&mut self, words: Vec<Bytes>) {
         let command = match self.admit(&words) {
             Ok(command) => command,
@@ -339,10 +343,10 @@ impl<'a> Session<'a> {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
             }
         }
-        let writes_several = added.len() > 1 && added[0].1.effect() != Effect::Read;
+        let is_atomic = added.len() > 1 && (added[0].1.effect() != Effect::Read || command.name == "mget");
         let mut atomic = None;
         match shape {
-            Ok(shape) if self.transaction.is_none() && (writes_several || shape.needs_transaction()) => {
+            Ok(shape) if self.transaction.is_none() && (is_atomic || shape.needs_transaction()) => {
                 atomic =
                     Some(Batch { calls: calls.split_off(first_new_call), shapes: vec![shape], ..Batch::default() });
                 self.batch.calls = calls;
@@ -411,11 +415,31 @@ impl<'a> Session<'a> {
         replies
     }
 
-    /// Runs the batch, and queues its replies.
+    /// Runs the neighbours and the batch, and queues their replies.
     pub async fn flush(&mut self) {
-        let Batch { calls, shapes, .. } = std::mem::take(&mut self.batch);
+        let batch = std::mem::take(&mut self.batch);
+        if !self.neighbours.is_empty() {
+            let neighbours = std::mem::take(&mut self.neighbours);
+            if failpoints::is_planted(PlantedBug::OvertakeAPendingTransaction) {
+                let replies = self.run(batch.calls, false).await;
+                Box::pin(self.run_neighbours(neighbours)).await;
+                return self.push_replies(batch.shapes, replies);
+            }
+            Box::pin(self.run_neighbours(neighbours)).await;
+        }
+        self.run_plain(batch).await;
+    }
+
+    /// Runs commands that need not be atomic together, and queues their replies.
+    async fn run_plain(&mut self, Batch { calls, shapes, .. }: Batch) {
         let is_transaction = false;
-        let mut replies = self.run(calls, is_transaction).await.into_iter();
+        let replies = self.run(calls, is_transaction).await;
+        self.push_replies(shapes, replies);
+    }
+
+    /// Queues the reply of each command, from the replies of their calls.
+    fn push_replies(&mut self, shapes: Vec<Shape>, replies: Vec<Reply>) {
+        let mut replies = replies.into_iter();
         for shape in shapes {
             self.output.push(shape.reply(&mut replies));
         }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use cartwheel::bucket::RedisAtomicity;
+use cartwheel::bucket::{Bucket, RedisAtomicity};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
 use cartwheel::message::Access;
-use cartwheel_redis::NotCommitted;
-use cartwheel_redis::{Batch, Call, Code, Failure, Placement, Reply, Shape, Watched};
+use cartwheel_redis::{
+    AtomicityRules, Batch, Call, Code, Failure, Neighbour, Neighbours, NotCommitted, Placement, Reply, Shape, Watched,
+};
 
 use super::Session;
 
@@ -47,39 +48,103 @@ enum Ran {
 
 impl Session<'_> {
     /// Takes a batch of the one command `name`, which is atomic across keys in Redis.
-    pub(super) async fn accept_atomic(&mut self, name: &str, batch: Batch) {
-        match self.run_atomically(name, batch, None).await {
-            Ok(Ran::Replies(mut replies)) => self.output.push(replies.pop().unwrap_or_default()),
-            Ok(Ran::Touched) => self.output.push(Reply::NilArray),
-            Ok(Ran::ByKey(mut batch)) => {
+    pub(super) async fn accept_atomic(&mut self, name: &'static str, mut batch: Batch) {
+        match self.place(name, &batch, None).await {
+            Ok(Placement::Transaction) => self.add_neighbour(name, batch).await,
+            Ok(Placement::ByKey) => {
                 self.batch.calls.append(&mut batch.calls);
                 self.batch.shapes.append(&mut batch.shapes);
             }
-            Err(failure) => self.batch.shapes.push(Shape::Ready(Reply::Error(failure))),
+            Ok(Placement::Refused(failure)) | Err(failure) => {
+                self.batch.shapes.push(Shape::Ready(Reply::Error(failure)))
+            }
         }
     }
 
-    /// Runs a batch as a transaction, after the connection's earlier commands. Returns it unrun, as `ByKey`, if it has
-    /// one key, or if it can't be a transaction and the settings allow running it key by key.
-    async fn run_atomically(&mut self, name: &str, batch: Batch, watched: Option<&Watched>) -> Result<Ran, Failure> {
+    /// Decides how to run atomic commands, and counts them for the operator if they will not be atomic.
+    async fn place(&self, name: &str, batch: &Batch, watched: Option<&Watched>) -> Result<Placement, Failure> {
         if batch.is_on_one_key(watched) {
-            return Ok(Ran::ByKey(batch));
+            return Ok(Placement::ByKey);
         }
         let bucket = self.database(Access::Read).await?.bucket;
+        Ok(self.counted(name, &bucket, batch.placement(watched, self.rules(&bucket))))
+    }
+
+    fn rules<'b>(&self, bucket: &'b Bucket) -> AtomicityRules<'b> {
         let allows_batches = self.shared.config.multi_key_writes;
-        let mut placement = batch.placement(watched, &bucket, allows_batches);
+        AtomicityRules { bucket, allows_batches, keys_max: self.shared.transaction_keys_max() }
+    }
+
+    fn counted(&self, name: &str, bucket: &Bucket, placement: Placement) -> Placement {
+        match placement {
+            Placement::Refused(_) => self.count_refusal(name),
+            // In any other bucket, running key by key is the operator's choice.
+            Placement::ByKey if has_transactions(bucket) => self.shared.gateway.count_non_atomic_command(name),
+            Placement::ByKey | Placement::Transaction => {}
+        }
+        placement
+    }
+
+    /// Lets atomic commands wait for the next flush, so that they can share a commit with those that follow.
+    async fn add_neighbour(&mut self, name: &'static str, batch: Batch) {
+        if !self.neighbours.have_room_for(&self.batch, &batch, self.shared.transaction_keys_max()) {
+            self.flush().await;
+        }
+        // The open batch keeps its sizes, which bound the neighbours too.
+        let (calls, shapes) = (std::mem::take(&mut self.batch.calls), std::mem::take(&mut self.batch.shapes));
+        self.batch.words += batch.words;
+        self.batch.bytes += batch.bytes;
+        self.batch.large_bytes += batch.large_bytes;
+        self.neighbours.push(Neighbour { before: Batch { calls, shapes, ..Batch::default() }, name, batch });
+    }
+
+    /// Runs neighbours as one transaction, and queues their replies. If that fails without an effect, perhaps because of
+    /// only one of them, each runs alone.
+    pub(super) async fn run_neighbours(&mut self, neighbours: Neighbours) {
+        let mut doubt = None;
+        if let Some(merged) = neighbours.merged() {
+            match self.transact(&Arc::new(merged), None).await {
+                Ok(replies) => {
+                    return neighbours.replies(replies).into_iter().for_each(|reply| self.output.push(reply));
+                }
+                Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => doubt = Some(failure),
+                Err(_) => {}
+            }
+        }
+        for neighbour in neighbours {
+            let is_exec = neighbour.is_exec();
+            self.run_plain(neighbour.before).await;
+            let reply = match &doubt {
+                Some(failure) => Reply::Error(failure.clone()),
+                None if is_exec => self.exec_alone(neighbour.batch, None).await,
+                None => self.run_alone(neighbour.name, neighbour.batch).await,
+            };
+            self.output.push(reply);
+        }
+    }
+
+    /// The reply to the one command of a batch.
+    async fn run_alone(&mut self, name: &str, batch: Batch) -> Reply {
+        match self.run_atomically(name, batch, None).await {
+            Ok(Ran::Replies(mut replies)) => replies.pop().unwrap_or_default(),
+            Ok(Ran::Touched) => Reply::NilArray,
+            Ok(Ran::ByKey(Batch { calls, mut shapes, .. })) => {
+                let is_transaction = false;
+                let mut replies = self.run(calls, is_transaction).await.into_iter();
+                shapes.pop().map(|shape| shape.reply(&mut replies)).unwrap_or_default()
+            }
+            Err(failure) => Reply::Error(failure),
+        }
+    }
+
+    /// Runs a batch as a transaction. Returns it unrun, as `ByKey`, if it has one key, or if it can't be a transaction and
+    /// the settings allow running it key by key.
+    async fn run_atomically(&mut self, name: &str, batch: Batch, watched: Option<&Watched>) -> Result<Ran, Failure> {
+        let mut placement = self.place(name, &batch, watched).await?;
         let batch = Arc::new(batch);
         if placement == Placement::Transaction {
-            self.flush().await;
-            let access = if batch.writes() { Access::Write } else { Access::Read };
-            let outcome = self.database(access).await?.transact(&batch, watched).await;
-            match outcome {
-                Ok(committed) => {
-                    if let Some(watched) = &mut self.watched {
-                        watched.observe_writes(&committed.written);
-                    }
-                    return Ok(Ran::Replies(committed.replies));
-                }
+            match self.transact(&batch, watched).await {
+                Ok(replies) => return Ok(Ran::Replies(replies)),
                 Err(NotCommitted::Touched) => return Ok(Ran::Touched),
                 Err(NotCommitted::Failed(failure)) => {
                     if failure.is_over_a_limit() {
@@ -88,19 +153,30 @@ impl Session<'_> {
                     return Err(failure);
                 }
                 Err(NotCommitted::TooLarge(cause)) => {
-                    placement = batch.without_transaction(watched, &bucket, allows_batches, &cause);
+                    let bucket = self.database(Access::Read).await?.bucket;
+                    placement =
+                        self.counted(name, &bucket, batch.without_transaction(watched, self.rules(&bucket), &cause));
                 }
             }
         }
-        if let Placement::Refused(failure) = placement {
-            self.count_refusal(name);
-            return Err(failure);
+        match placement {
+            Placement::Refused(failure) => Err(failure),
+            Placement::ByKey | Placement::Transaction => Ok(Ran::ByKey(Arc::unwrap_or_clone(batch))),
         }
-        // In any other bucket, running key by key is the operator's choice, and is not counted.
-        if bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch {
-            self.shared.gateway.count_non_atomic_command(name);
+    }
+
+    /// Returns one reply for each command.
+    async fn transact(&mut self, batch: &Arc<Batch>, watched: Option<&Watched>) -> Result<Vec<Reply>, NotCommitted> {
+        let access = if batch.writes() { Access::Write } else { Access::Read };
+        let committed = self.database(access).await?.transact(batch, watched).await?;
+        if let Some(watched) = &mut self.watched {
+            watched.observe_writes(&committed.written);
         }
-        Ok(Ran::ByKey(Arc::unwrap_or_clone(batch)))
+        let (hits, misses) = batch.hits_and_misses(&committed.replies);
+        let mut stats = self.shared.stats.lock();
+        stats.hits += hits;
+        stats.misses += misses;
+        Ok(committed.replies)
     }
 
     pub(super) fn discard(&mut self) -> Result<Shape, Failure> {
@@ -117,10 +193,16 @@ impl Session<'_> {
     }
 
     pub(super) async fn exec(&mut self) {
-        self.flush().await;
         let Some(transaction) = self.transaction.take() else {
-            return self.output.push(Reply::Error("ERR EXEC without MULTI".into()));
+            return self.batch.shapes.push(Shape::Ready(Reply::Error("ERR EXEC without MULTI".into())));
         };
+        let is_unconditional = !transaction.has_failed && self.watched.is_none() && self.watch_failure.is_none();
+        if is_unconditional
+            && self.database(Access::Read).await.is_ok_and(|database| has_transactions(&database.bucket))
+        {
+            return self.add_neighbour("exec", transaction.queued).await;
+        }
+        self.flush().await;
         let reply = self.run_transaction(transaction).await;
         self.unwatch();
         self.output.push(reply);
@@ -144,7 +226,11 @@ impl Session<'_> {
         if watched.as_ref().is_some_and(|watched| watched.is_touched) {
             return Reply::NilArray;
         }
-        match self.run_atomically("exec", transaction.queued, watched.as_ref()).await {
+        self.exec_alone(transaction.queued, watched).await
+    }
+
+    async fn exec_alone(&mut self, batch: Batch, watched: Option<Watched>) -> Reply {
+        match self.run_atomically("exec", batch, watched.as_ref()).await {
             Ok(Ran::Replies(replies)) => Reply::Array(replies),
             Ok(Ran::Touched) => Reply::NilArray,
             Ok(Ran::ByKey(batch)) => {
@@ -182,6 +268,10 @@ impl Session<'_> {
         let mut replies = replies.into_iter();
         Reply::Array(shapes.into_iter().map(|shape| shape.reply(&mut replies)).collect())
     }
+}
+
+fn has_transactions(bucket: &Bucket) -> bool {
+    bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch
 }
 
 fn aborted(cause: &str) -> Reply {

@@ -66,6 +66,8 @@ enum Way {
     Multi,
     /// The last command takes a key over its limit.
     MultiOverLimit,
+    /// The pipeline has another transaction before this one, which may be over a limit, and a plain read after it.
+    Neighbours,
     Watch,
 }
 
@@ -89,7 +91,7 @@ pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, ti
     if !exists && client.create_bucket(policy()).await.is_err() {
         return;
     }
-    let keys = KEYS.into_iter().chain(["copy"]).map(|key| BucketKey::new(&bucket, key));
+    let keys = KEYS.into_iter().chain(["copy", "other"]).map(|key| BucketKey::new(&bucket, key));
     cluster.history.borrow_mut().partitioned_keys.extend(keys);
     if dice.one_in(60) {
         let redis_atomicity = Some(*dice.pick(&[RedisAtomicity::Transaction, RedisAtomicity::Strict]));
@@ -104,7 +106,8 @@ pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, ti
         10 => Way::StoppedScript,
         11 => Way::ScriptOverLimit,
         12 => Way::MultiOverLimit,
-        13..20 => Way::Multi,
+        13..17 => Way::Multi,
+        17..20 => Way::Neighbours,
         _ => Way::Watch,
     };
     let appends = dice.below(keys.len() as u64 + 1) as usize;
@@ -136,8 +139,17 @@ impl Request<'_> {
         let transaction = ListTransaction { span, reads: Vec::new(), appends_to, element: element as u64 };
         cluster.history.borrow_mut().list_transactions.push(transaction);
         let replies = tokio::time::timeout(timeout, exchange(cluster, node, self.commands(element))).await;
-        let replies = replies.ok().and_then(Result::ok).unwrap_or_default();
+        let mut replies = replies.ok().and_then(Result::ok).unwrap_or_default();
+        let later_read = if way == Way::Neighbours { replies.pop().as_ref().and_then(elements_of) } else { None };
         let (outcome, reads) = self.outcome(&replies);
+        if let Some(list) = later_read
+            && outcome == Outcome::Acknowledged
+            && appends > 0
+            && !list.contains(&(element as u64))
+            && cluster.history.borrow().rollback.is_none()
+        {
+            cluster.fail(format!("a read after the transaction {element} of its pipeline has found {list:?}"));
+        }
         cluster.note(&format!("{way:?} of {element} to {:?} of {keys:?}: {outcome:?} {replies:?}", &keys[..appends]));
         if outcome == Outcome::Acknowledged {
             cluster.happened(match (way, keys.len()) {
@@ -149,6 +161,7 @@ impl Request<'_> {
                 (Way::Script | Way::LoadedScript, _) => "a Redis script on several keys",
                 (Way::LongScript, _) => "a long Redis script",
                 (Way::Multi, _) => "a Redis transaction",
+                (Way::Neighbours, _) => "Redis transactions in one pipeline",
                 (Way::Watch, _) => "a Redis transaction after WATCH",
             });
         }
@@ -208,6 +221,12 @@ impl Request<'_> {
             }
             Way::Multi | Way::MultiOverLimit => {
                 [vec![words("MULTI")], reads.collect(), writes, vec![words("EXEC")]].concat()
+            }
+            Way::Neighbours => {
+                let len = if element.is_multiple_of(3) { VALUE_LEN_MAX as usize + 1 } else { 1 };
+                let neighbour = words(&format!("MSET copy {} other 1", "x".repeat(len)));
+                let own = [vec![words("MULTI")], reads.clone().collect(), writes, vec![words("EXEC")]].concat();
+                [vec![neighbour], own, reads.take(1).collect()].concat()
             }
             Way::Watch => {
                 let watch = words(&format!("WATCH {}", keys.join(" ")));

@@ -76,7 +76,8 @@ struct Driver {
 impl Driver {
     fn new(mut members: Vec<Member<u32>>) -> Self {
         let (leader, environment) = (members.remove(0), Environment { value_len_max: 8, ..Environment::default() });
-        let group = GroupCommit::new("redis".to_owned(), environment, Waiting(members.into()), Origin::New, leader);
+        let group =
+            GroupCommit::new("redis".to_owned(), 100, environment, Waiting(members.into()), Origin::New, leader);
         Self {
             group,
             stored: BTreeMap::new(),
