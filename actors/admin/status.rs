@@ -92,8 +92,8 @@ pub struct StatusAdmin {
 
 impl StatusAdmin {
     pub fn routes(self, router: &mut Router) {
-        let meter = Arc::clone(&self.shards.meter);
-        router.route_within(move |request: HotKeys, wait| Arc::clone(&meter).sample(request, wait));
+        let (meter, ring) = (Arc::clone(&self.shards.meter), self.shards.ring.clone());
+        router.route_within(move |request: HotKeys, wait| Arc::clone(&meter).sample(ring.current(), request, wait));
         let shards = Arc::clone(&self.shards);
         router.route_command(move |SlowRequests {}, envelope| {
             let mut log = shards.meter.log.describe(shards.clock.now());

@@ -16,6 +16,7 @@ use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::repair::{Scrub, Scrubbed};
 use cartwheel::replica::Action;
 use cartwheel::store::{RangeRead, StoredKey, successor};
+use cartwheel::usage::LargestKeys;
 use cartwheel::version::RecordHeader;
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
@@ -80,10 +81,13 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
     };
     let watermark = node.published.gc_watermark.current();
     let range = scrub.range(permit.grant.is_under_load);
-    let until = range.until.clone();
-    let checks_sizes = begin_size_check(node, range.from.clone()).await.is_ok();
+    let (from, until) = (range.from.clone(), range.until.clone());
+    let checks_sizes = begin_size_check(node, from.clone()).await.is_ok();
     let read = node.reader.read(range).await;
     if let Ok(read) = &read {
+        let mut largest = LargestKeys::clone(&node.shards.meter.largest.current());
+        largest.add(&from, &until, read);
+        node.shards.meter.largest.replace(largest);
         LocalRecords(node).discard_deleted(&read.entries).await;
     }
     let scrubbed = read.as_ref().map(|read| {

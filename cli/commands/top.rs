@@ -1,9 +1,10 @@
 //! `cartwheel top`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel::message::client::{HotKeys, HotKeysDescription};
+use bytesize::ByteSize;
+use cartwheel::message::client::{HotKeys, HotKeysDescription, LargeKey};
 use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use clap::Args;
@@ -16,16 +17,18 @@ use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::{members, whole_number};
 
-/// Show the hottest keys
+/// Show the hottest keys, and the largest keys and partition keys
 ///
-/// Every node samples the requests of its clients for one second. Needs the role read on all buckets. With -o json:
+/// Every node samples the requests of its clients for one second. The sizes are those that the scrub has last read.
+/// Needs the role read on all buckets. With -o json:
 /// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}],
+/// "largest":[{"bucket":…,"key":…,"bytes":…,"records":…}],
 /// "missing_nodes":[…]}.
 #[derive(Debug, Args)]
 pub struct Top {
     /// Show only the keys of this bucket
     bucket: Option<String>,
-    /// Most keys to show
+    /// Most keys to show in each list
     #[arg(long, value_name = "NUMBER", default_value_t = 20, value_parser = whole_number::between::<u8>(1, 100))]
     limit: u8,
     /// Repeat the report until interrupted
@@ -36,6 +39,7 @@ pub struct Top {
 #[derive(Serialize)]
 struct Report {
     keys: Vec<Row>,
+    largest: Vec<LargeRow>,
     /// The nodes that did not reply, so that the rates lack their clients' requests.
     missing_nodes: Vec<NodeId>,
 }
@@ -46,6 +50,14 @@ struct Row {
     key: String,
     reads_per_second: u64,
     writes_per_second: u64,
+}
+
+#[derive(Serialize)]
+struct LargeRow {
+    bucket: String,
+    key: String,
+    bytes: u64,
+    records: u64,
 }
 
 impl Top {
@@ -75,7 +87,11 @@ impl Top {
         if samples.is_empty() {
             return Err(Failure::Shown(FailureKind::Refused));
         }
-        Ok(output::show(format, &Report { keys: self.hottest(&samples), missing_nodes }, as_text)?)
+        Ok(output::show(
+            format,
+            &Report { keys: self.hottest(&samples), largest: self.largest(&samples), missing_nodes },
+            as_text,
+        )?)
     }
 
     fn hottest(&self, samples: &[HotKeysDescription]) -> Vec<Row> {
@@ -94,6 +110,24 @@ impl Top {
         keys.truncate(self.limit.into());
         keys
     }
+
+    /// Each key once, with the greatest size that an owner has found.
+    fn largest(&self, samples: &[HotKeysDescription]) -> Vec<LargeRow> {
+        let mut all = Vec::from_iter(samples.iter().flat_map(|sample| &sample.largest));
+        all.sort_by_key(|large| Reverse(large.bytes));
+        let (mut seen, mut rows) = (BTreeSet::new(), Vec::new());
+        for LargeKey { bucket, key, bytes, records } in all {
+            if seen.insert((bucket, key)) && rows.len() < self.limit.into() {
+                rows.push(LargeRow {
+                    bucket: bucket.clone(),
+                    key: output::readable(key),
+                    bytes: *bytes,
+                    records: *records,
+                });
+            }
+        }
+        rows
+    }
 }
 
 fn as_text(report: &Report) -> String {
@@ -101,5 +135,18 @@ fn as_text(report: &Report) -> String {
     for row in &report.keys {
         table.add_row([&row.bucket, &row.key, &row.reads_per_second.to_string(), &row.writes_per_second.to_string()]);
     }
-    if table.is_empty() { "no requests".to_owned() } else { table.to_string() }
+    let hottest = if table.is_empty() { "no requests".to_owned() } else { table.to_string() };
+    if report.largest.is_empty() {
+        return hottest;
+    }
+    let mut table = output::table(&["bucket", "largest key", "size", "records"]);
+    for row in &report.largest {
+        table.add_row([
+            &row.bucket,
+            &row.key,
+            &ByteSize(row.bytes).display().iec().to_string(),
+            &row.records.to_string(),
+        ]);
+    }
+    format!("{hottest}\n\n{table}")
 }

@@ -1,10 +1,11 @@
-//! The use that clients make of a node and its buckets: memory, sizes, rate limits, space, hot keys and slow requests.
+//! The use that clients make of a node and its buckets: memory, sizes, rate limits, space, hot and large keys, and slow requests.
 
 mod client_memory;
 mod counts;
 mod fair_queue;
 mod growth;
 mod hot_keys;
+mod largest_keys;
 mod limits;
 mod pieces;
 mod quantum;
@@ -19,6 +20,7 @@ pub use fair_queue::{FairQueue, Flow, is_too_late_to_start};
 pub use growth::OutOfSpace;
 pub(crate) use growth::{Growth, Role};
 pub use hot_keys::HotKeySketch;
+pub use largest_keys::LargestKeys;
 pub use limits::RateLimiter;
 pub use pieces::{ExpectedLen, Piece, Pieces};
 pub use quantum::Quantum;

@@ -4,7 +4,7 @@ use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    DatabaseEdit, HotKey, HotKeys, HotKeysDescription, RequestCosts, SlowRequest, SlowRequests,
+    DatabaseEdit, HotKey, HotKeys, HotKeysDescription, LargeKey, RequestCosts, SlowRequest, SlowRequests,
     SlowRequestsDescription,
 };
 use cartwheel::quorum::QuorumKind;
@@ -40,6 +40,20 @@ pub fn examples() -> Vec<Example> {
             HotKeysDescription {
                 sampled_ms: 1001,
                 keys: vec![HotKey { bucket: "carts".to_owned(), key: "cart:ada".into(), reads: 90, writes: 7 }],
+                largest: Vec::new(),
+            },
+        ),
+        reply::<HotKeys>(
+            "a large partition key",
+            HotKeysDescription {
+                sampled_ms: 1001,
+                keys: Vec::new(),
+                largest: vec![LargeKey {
+                    bucket: "orders".to_owned(),
+                    key: "ada/".into(),
+                    bytes: 90_000,
+                    records: 120,
+                }],
             },
         ),
         request("all", SlowRequests {}),

@@ -57,7 +57,7 @@ pub use transaction::{
     BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemResult, PlannedUpdate, Transact, TransactItem,
     Transacted,
 };
-pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
+pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription, LargeKey};
 pub use users::{
     ALL_BUCKETS, AccessKey, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
 };

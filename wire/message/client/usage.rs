@@ -38,6 +38,21 @@ pub struct HotKeysDescription {
     pub sampled_ms: u64,
     /// Up to 100 keys, the hottest first.
     pub keys: Vec<HotKey>,
+    /// Up to 100 keys of the node's store with at least 64 KiB, the largest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub largest: Vec<LargeKey>,
+}
+
+/// The size of a key, or of a partition key, when the node's scrub has last read it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargeKey {
+    pub bucket: String,
+    /// In a partitioned bucket, a partition key and `/`.
+    pub key: Bytes,
+    /// The bytes of the keys and values.
+    pub bytes: u64,
+    /// The keys that have a value.
+    pub records: u64,
 }
 
 /// The requests for a key in a sample. The counts may be too low by a thousandth of all requests.
