@@ -26,6 +26,7 @@ use crate::open::directory::{Lock, allows_zstd};
 use crate::open::log_check;
 use crate::packs::{self, PACKED, pack_of};
 use crate::table_limits::TableLimits;
+use crate::tuning::Caching;
 use crate::{OpenError, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
@@ -33,6 +34,11 @@ const ENTRY_OVERHEAD: usize = 24;
 
 /// The size of a buffer that the entries of a range read share.
 const ARENA_LEN: usize = 16 * 1024;
+
+/// The limits of a range read on a shard's thread, which then takes about 100 µs at most.
+const PEEK_ENTRIES_MAX: usize = 128;
+const PEEK_BYTES_MAX: usize = 256 * 1024;
+const PEEK_PARTS_MAX: usize = 4;
 
 pub(crate) struct Engine {
     pub(crate) db: DB,
@@ -151,22 +157,46 @@ impl Engine {
     /// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
     pub(crate) fn stored_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let options = match family {
-            Family::Objects => &self.uncached,
+            // A scan gets the keys of a partition key one after the other, and would decompress their block for each.
+            Family::Objects if StoredKey::partition_prefix_of(key).is_none() => &self.uncached,
             _ => &self.from_disk,
         };
         let value = self.value(family, key, options)?.map_err(|error| failed(StoreOperation::Read, error))?;
         Ok(value.as_ref().map(copied))
     }
 
+    /// Reads a short range from the memtables and the block cache only.
+    pub(crate) fn peek_range(&self, range: &Range) -> Option<RangeRead> {
+        if range.family == PACKED || range.selection.is_some() || range.skipped.len() >= PEEK_PARTS_MAX {
+            return None;
+        }
+        let (mut count, mut bytes) = (0, 0);
+        let entries = self.parts(range, Caching::MemoryOnly).map(|entry| {
+            let (key, value) = entry.map_err(drop)?;
+            (count, bytes) = (count + 1, bytes + value.len());
+            // An empty record is the stub of a blob.
+            let is_stub = value.is_empty() && range.family == Family::Objects;
+            if is_stub || count > PEEK_ENTRIES_MAX || bytes > PEEK_BYTES_MAX { Err(()) } else { Ok((key, value)) }
+        });
+        range.read(entries).ok()
+    }
+
+    /// Each part of a range has an iterator with its own bounds, or a step would cross RocksDB's tombstones beyond it.
+    fn parts<'a>(
+        &'a self,
+        range: &'a Range,
+        caching: Caching,
+    ) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a {
+        let direction = if range.is_reversed { Direction::Reverse } else { Direction::Forward };
+        let read = move |part| self.stored(range.family, part, direction, range.selection.as_ref(), caching);
+        range.parts().into_iter().map(read).flatten_ok().map(Result::flatten)
+    }
+
     pub(crate) fn range(&self, range: &Range, priority: ReadPriority) -> Result<RangeRead, StoreError> {
-        let entries = match range.family {
-            PACKED => Either::Left(self.entries(PACKED, &range.from, &range.until)?),
-            family => {
-                let direction = if range.is_reversed { Direction::Reverse } else { Direction::Forward };
-                // Each part has an iterator with its own bounds, or a step would cross RocksDB's tombstones beyond it.
-                let read = move |part| self.stored(family, part, direction, range.selection.as_ref());
-                Either::Right(range.parts().into_iter().map(read).flatten_ok().map(Result::flatten))
-            }
+        let entries = match (range.family, priority) {
+            (PACKED, _) => Either::Left(self.entries(PACKED, &range.from, &range.until)?),
+            (_, ReadPriority::Foreground) => Either::Right(self.parts(range, Caching::ForClients)),
+            (_, ReadPriority::Background) => Either::Right(self.parts(range, Caching::None)),
         };
         let mut cpu_yield = (priority == ReadPriority::Background).then(CpuYield::begin);
         range.read(entries.inspect(|entry| {
@@ -194,33 +224,36 @@ impl Engine {
         until: &[u8],
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>, StoreError> {
         if family != PACKED {
-            return self.stored(family, (from, until), Direction::Forward, None).map(Either::Left);
+            return self.stored(family, (from, until), Direction::Forward, None, Caching::None).map(Either::Left);
         }
         let [high, low] = pack_of(until);
-        let stored = self.stored(family, (&pack_of(from), &[high, low, 0]), Direction::Forward, None)?;
+        let stored = self.stored(family, (&pack_of(from), &[high, low, 0]), Direction::Forward, None, Caching::None)?;
         let entries = stored.map(|pack| packs::decode(&pack?.1)).flatten_ok();
         Ok(Either::Right(entries.filter_ok(move |(key, _)| (from..until).contains(&&key[..]))))
     }
 
-    /// Iterates over the selected entries of a range. Stubs are replaced by their blobs, but packs are not split.
+    /// Iterates over the selected entries of a range. Stubs are replaced by their blobs, except in a read from memory.
+    /// Packs are not split.
     fn stored<'a>(
         &'a self,
         family: Family,
         (from, until): (&[u8], &[u8]),
         direction: Direction,
         selection: Option<&'a Selection>,
+        caching: Caching,
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'a>, StoreError> {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
         let is_reversed = matches!(direction, Direction::Reverse);
-        let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::bounded_range(family, from, until));
+        let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::bounded_range(family, from, until, caching));
         if is_reversed {
             entries.seek_to_last()
         } else {
             entries.seek(from)
         }
         let (mut arena, mut is_first, mut has_ended) = (BytesMut::new(), true, false);
+        let reads_blobs = family == Family::Objects && caching != Caching::MemoryOnly;
         let mut select = selection.map(Selection::selector);
         Ok(iter::from_fn(move || {
             if !mem::take(&mut is_first) && !has_ended {
@@ -228,13 +261,11 @@ impl Engine {
             }
             while let Some((key, value)) = entries.item() {
                 match select.as_mut().map_or(Selected::Take, |select| select(key)) {
-                    Selected::Take if value.is_empty() && family == Family::Objects => {
-                        match self.read_blob(key).transpose() {
-                            Some(record) => return Some(record.map(|record| (copied_into(&mut arena, key), record))),
-                            None if is_reversed => entries.prev(),
-                            None => entries.next(),
-                        }
-                    }
+                    Selected::Take if value.is_empty() && reads_blobs => match self.read_blob(key).transpose() {
+                        Some(record) => return Some(record.map(|record| (copied_into(&mut arena, key), record))),
+                        None if is_reversed => entries.prev(),
+                        None => entries.next(),
+                    },
                     Selected::Take => return Some(Ok((copied_into(&mut arena, key), copied_into(&mut arena, value)))),
                     Selected::Skip => entries.next(),
                     Selected::Seek(key) => entries.seek(key),

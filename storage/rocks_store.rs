@@ -10,8 +10,8 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReadPriority, ReplicaStore,
-    Sinks, StoreError, StoreOperation, StorePart, StoreStats, Submission, Table, Ticket,
+    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, RangeRead, ReadPriority,
+    ReplicaStore, Sinks, StoreError, StoreOperation, StorePart, StoreStats, Submission, Table, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -223,6 +223,11 @@ impl ReplicaStore for RocksStore {
     fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError> {
         self.health.check()?;
         self.engine.peek(family, key)
+    }
+
+    fn peek_range(&self, range: &Range) -> Option<RangeRead> {
+        self.health.check().ok()?;
+        self.engine.peek_range(range)
     }
 
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes) {

@@ -341,7 +341,8 @@ pub(crate) fn from_memory() -> ReadOptions {
     options
 }
 
-/// Options to read without caching the block: replicas cache records, and adjacent keys are seldom read (decision 67).
+/// Options to read without caching the block: replicas cache records, and only in a partitioned bucket are adjacent
+/// keys read together (decision 67).
 pub(crate) fn uncached() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.fill_cache(false);
@@ -357,16 +358,36 @@ fn range(until: &[u8]) -> ReadOptions {
     options
 }
 
+/// What a range read does with the block cache.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caching {
+    /// The read adds no block.
+    None,
+    /// The read adds the blocks of an index or of one partition key, which clients read again.
+    ForClients,
+    /// The read fails with `Incomplete` at a block that is not cached, and at many removals that are not compacted yet.
+    MemoryOnly,
+}
+
+/// The most hidden entries that a read from memory steps over: some tens of microseconds.
+const MEMORY_SKIPS_MAX: u64 = 256;
+
 /// Like [`range`], with a lower bound. A range of the records of one partition key uses the Bloom filters.
-pub(crate) fn bounded_range(family: Family, from: &[u8], until: &[u8]) -> ReadOptions {
+pub(crate) fn bounded_range(family: Family, from: &[u8], until: &[u8], caching: Caching) -> ReadOptions {
     let mut options = range(until);
     options.set_iterate_lower_bound(from);
+    options.fill_cache(caching == Caching::ForClients && family == Family::Index);
+    if caching == Caching::MemoryOnly {
+        options.set_read_tier(ReadTier::BlockCache);
+        options.set_max_skippable_internal_keys(MEMORY_SKIPS_MAX);
+    }
     if family == Family::Objects
         && let Some(prefix) = StoredKey::partition_prefix_of(from)
         && until.starts_with(prefix)
     {
         options.set_total_order_seek(false);
         options.set_prefix_same_as_start(true);
+        options.fill_cache(caching == Caching::ForClients);
     }
     options
 }

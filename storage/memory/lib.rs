@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range, ReadPriority, ReplicaStore,
-    StoreError, StoreOperation, Submission, Ticket,
+    Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range, RangeRead, ReadPriority,
+    ReplicaStore, StoreError, StoreOperation, Submission, Ticket,
 };
 
 use self::state::{Load, State, Wanted};
@@ -160,6 +160,10 @@ impl Committer for MemoryStore {
 impl ReplicaStore for MemoryStore {
     fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError> {
         self.state().peek(family, key)
+    }
+
+    fn peek_range(&self, range: &Range) -> Option<RangeRead> {
+        self.state().peek_range(range)
     }
 
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes) {

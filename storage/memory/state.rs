@@ -14,8 +14,8 @@ use super::{MemoryMode, MemoryOpenError};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, CompletionSink, Delivery, Family, Identity, Peek, Range, Sinks, StoreError, StoreOperation, Submission,
-    Ticket, Unfinished,
+    Batch, CompletionSink, Delivery, Family, Identity, Peek, Range, RangeRead, Sinks, StoreError, StoreOperation,
+    Submission, Ticket, Unfinished,
 };
 
 pub(super) struct State {
@@ -158,6 +158,10 @@ impl State {
         }
         let value = self.read(|image| image.get(family, key))?;
         Ok(value.map_or(Peek::Absent, Peek::Found))
+    }
+
+    pub(super) fn peek_range(&self, range: &Range) -> Option<RangeRead> {
+        (!self.cold && self.usable().is_ok()).then(|| self.disk.current().range(range))
     }
 
     pub(super) fn scan(

@@ -11,7 +11,7 @@ use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, Peek, ReplicaStore, SliceId, StoredKey,
+    Batch, Committer, Completion, CompletionSink, Durability, Family, Peek, Range, ReplicaStore, SliceId, StoredKey,
     Submission, Ticket,
 };
 use cartwheel_storage::{OpenOptions, RocksStore};
@@ -100,6 +100,23 @@ impl Subject {
         }
         count
     }
+
+    /// Reads short ranges from memory, and returns the numbers of those that were there and of those that were not.
+    fn check_ranges(&self, model: &Model) -> [usize; 2] {
+        let mut counts = [0, 0];
+        for from in (0..KEYS).step_by(10).map(key) {
+            let stored = model.range(from.clone()..).filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+            let range = Range::of_records(from, Bytes::from_static(b"\xff"), 20, usize::MAX);
+            match self.store.peek_range(&range) {
+                Some(read) => {
+                    assert_eq!(read.entries, Vec::from_iter(stored.take(20)));
+                    counts[0] += 1;
+                }
+                None => counts[1] += 1,
+            }
+        }
+        counts
+    }
 }
 
 /// The stored form of a key, as a node makes it.
@@ -123,7 +140,7 @@ fn round(number: u64) -> Vec<(Bytes, Option<Bytes>)> {
 fn every_key_is_found_after_flushes_and_openings() {
     let directory = TempDir::new().unwrap();
     let mut model = Model::new();
-    let mut cold = 0;
+    let (mut cold, mut warm_ranges, mut cold_ranges) = (0, 0, 0);
     for number in 0..ROUNDS {
         let subject = Subject::open(directory.path());
         let round = round(number);
@@ -132,11 +149,14 @@ fn every_key_is_found_after_flushes_and_openings() {
         }
         model.extend(round);
         cold += subject.check(&model);
+        let [warm, missed] = subject.check_ranges(&model);
+        (warm_ranges, cold_ranges) = (warm_ranges + warm, cold_ranges + missed);
         subject.store.close();
     }
     let found = model.values().flatten().count();
     assert!(found > 9_000, "only {found} keys are left to find");
     assert!(cold > 1_000, "only {cold} reads went to the disk");
+    assert!(warm_ranges > 100 && cold_ranges > 100, "{warm_ranges} ranges were in memory, {cold_ranges} were not");
 }
 
 /// Each opening flushes, so the parts of a pack meet in compactions.

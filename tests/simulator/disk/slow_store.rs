@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReadPriority, ReplicaStore, Sinks,
-    StoreError, StoreOperation, Submission, Ticket,
+    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, RangeRead, ReadPriority, ReplicaStore,
+    Sinks, StoreError, StoreOperation, Submission, Ticket,
 };
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use tokio::sync::Notify;
@@ -267,6 +267,15 @@ impl ReplicaStore for SlowStore {
         state.read(family, key)?;
         drop(state);
         self.memory.peek(family, key)
+    }
+
+    fn peek_range(&self, range: &Range) -> Option<RangeRead> {
+        let mut state = self.state();
+        if state.dice.one_in(2) || state.unreadable_within(range).is_some() {
+            return None;
+        }
+        drop(state);
+        self.memory.peek_range(range)
     }
 
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes) {

@@ -105,13 +105,17 @@ impl<'a, S: Subject> Shard<'a, S> {
         tickets
     }
 
-    /// Reads a range from disk.
+    /// Reads a range from disk, and checks that a read from memory agrees.
     pub fn load_range(&self, range: Range) -> RangeRead {
-        let ticket = self.start_load_range(range);
-        match self.wait_for_ticket(ticket) {
+        let ticket = self.start_load_range(range.clone());
+        let loaded = match self.wait_for_ticket(ticket) {
             Completion::RangeLoaded { read, .. } => read.unwrap(),
             other => panic!("a load of a range was answered with {other:?}"),
+        };
+        if let Some(peeked) = self.subject.store().peek_range(&range) {
+            assert_eq!(peeked, loaded, "the range in memory");
         }
+        loaded
     }
 
     /// Asks the disk for a range without waiting.
