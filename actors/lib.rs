@@ -19,6 +19,7 @@
 //!   ├── release          reports former slices as empty       nothing
 //!   ├── deleted buckets  discards their records               a sweep, begun again
 //!   ├── expiry           deletes expired versions             a step, repeated later
+//!   ├── local indexes    purges the removals of entries       a pass, begun again
 //!   ├── trim             trims the change log                 a pass, begun again
 //!   ├── bucket sizes     estimates for quotas and metrics     an estimate, repeated at once
 //!   ├── tails            follows change logs for watches      the cached entries
@@ -74,6 +75,6 @@ pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};
 pub use frames::{grow_input, shrink_input};
 pub use server::{
-    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, NodeStats, Slot, TransactionOutcome,
-    refuse_protocol,
+    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, NodeStats, QuerySource, Slot,
+    TransactionOutcome, refuse_protocol,
 };

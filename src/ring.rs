@@ -37,6 +37,7 @@ pub struct Ring {
     /// The policy of each linearizable bucket before its last truncation, by name.
     truncated: BTreeMap<String, Arc<Bucket>>,
     feeds: Arc<[BucketId]>,
+    locally_indexed: Arc<BTreeMap<BucketId, Arc<Bucket>>>,
     /// One bucket for each combination of keyspace and quorums: thousands of tables share one.
     quorum_policies: Vec<Arc<Bucket>>,
     databases: BTreeMap<u8, Arc<Bucket>>,
@@ -69,6 +70,7 @@ impl Ring {
             emptied: BTreeMap::new(),
             truncated: BTreeMap::new(),
             feeds: Arc::default(),
+            locally_indexed: Arc::default(),
             quorum_policies: Vec::new(),
             databases: BTreeMap::new(),
             deltas: Vec::new(),
@@ -151,6 +153,11 @@ impl Ring {
         &self.feeds
     }
 
+    /// The tables that have a local index.
+    pub fn locally_indexed(&self) -> &Arc<BTreeMap<BucketId, Arc<Bucket>>> {
+        &self.locally_indexed
+    }
+
     /// The buckets that are Redis databases, by their numbers.
     pub fn databases(&self) -> &BTreeMap<u8, Arc<Bucket>> {
         &self.databases
@@ -167,6 +174,13 @@ impl Ring {
         let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_feed()).map(|bucket| bucket.id));
         feeds.sort();
         self.feeds = feeds.into();
+        let mut locally_indexed = BTreeMap::new();
+        for bucket in self.buckets() {
+            if bucket.table.as_ref().is_some_and(|schema| schema.local_indexes().next().is_some()) {
+                locally_indexed.insert(bucket.id, Arc::clone(bucket));
+            }
+        }
+        self.locally_indexed = locally_indexed.into();
         let quorums = |bucket: &Bucket| {
             let set = self.set_policy(bucket);
             (set.keyspace(), set.n, set.r, set.w)

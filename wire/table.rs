@@ -104,6 +104,10 @@ impl TableSchema {
         self.global_indexes().next().is_some()
     }
 
+    pub fn local_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().filter(|index| !index.is_global)
+    }
+
     pub fn is_backfilling(&self) -> bool {
         self.indexes.iter().any(|index| index.is_backfilling) || self.ttl.as_ref().is_some_and(|ttl| ttl.is_backfilling)
     }

@@ -20,6 +20,7 @@ use cartwheel::version::Record;
 use tokio::sync::oneshot;
 
 use super::context::NodeContext;
+use super::local_indexes::StoredIndexes;
 use super::local_records::LocalRecords;
 use super::streams::page_bytes;
 use super::tombstones::TombstoneIndex;
@@ -48,6 +49,8 @@ enum Blocker {
     Purge(String),
     #[error("the retention of the change feed of the bucket {0}, or the purge of its tombstones")]
     FeedRetention(String),
+    #[error("the job `index`, which purges the old entries of local indexes")]
+    LocalRemovals,
     #[error("free space on the disk")]
     Disk,
     #[error("the repair of a corrupt record, or an overloaded shard")]
@@ -59,7 +62,8 @@ enum Blocker {
 }
 
 pub async fn compact(node: Arc<NodeContext>) {
-    let mut job = CompactionJob { node: &node, erasure_seen: None, swept_through: Bytes::new() };
+    let mut job =
+        CompactionJob { node: &node, erasure_seen: None, purges_awaited_since: None, swept_through: Bytes::new() };
     let mut pause = RETRY_PAUSE;
     loop {
         let changed = node.shards.ring.changed();
@@ -86,6 +90,8 @@ struct CompactionJob<'a> {
     node: &'a NodeContext,
     /// The erasure that waits for deletes, and a later time by this node's monotonic clock.
     erasure_seen: Option<(WallTime, Moment)>,
+    /// When this node's wall clock first found the erasure waiting for purges.
+    purges_awaited_since: Option<WallTime>,
     /// The last key that the sweep of the current step has finished.
     swept_through: Bytes,
 }
@@ -102,7 +108,13 @@ impl CompactionJob<'_> {
         drop(store);
         let state = match node.rebuild.compaction() {
             Some(state) => state,
-            None => Compaction::at_activation(self.records(ring.slices()).await? > 0),
+            None => {
+                let first = Compaction::at_activation(self.records(ring.slices()).await? > 0);
+                node.rebuild.set_compaction(first);
+                // This also saves the state. Otherwise the next start of a store that was empty would rewrite it.
+                node.barrier().await?;
+                first
+            }
         };
         let state = state.following(ring.erase_before(), ring.layout().view().epoch);
         node.rebuild.set_compaction(state);
@@ -125,7 +137,7 @@ impl CompactionJob<'_> {
         }
         match state.phase {
             CompactionPhase::AwaitingDeletes => self.await_deletes(state.erases_before.unwrap_or_default()).await?,
-            CompactionPhase::Sweeping(_) => self.sweep(step.clone(), state.erases_before).await?,
+            CompactionPhase::Sweeping(_) => self.sweep(step.clone(), state).await?,
             CompactionPhase::AwaitingPurges => self.await_purges().await?,
             CompactionPhase::Compacting(_) => {
                 let share = |all: u64| all * step.len() as u64 / partitions as u64;
@@ -181,8 +193,9 @@ impl CompactionJob<'_> {
     }
 
     /// Succeeds once the index has none of the tombstones that the sweep has found. They come first in their buckets.
-    async fn await_purges(&self) -> Result<(), Blocker> {
+    async fn await_purges(&mut self) -> Result<(), Blocker> {
         self.check_stable()?;
+        let since = *self.purges_awaited_since.get_or_insert(self.node.cluster_clock.clock.wall());
         let mut from = TombstoneEntry::ALL.start;
         while let Some(entry) = TombstoneIndex(self.node).first_from(from).await? {
             if entry.time == TombstoneEntry::SWEPT {
@@ -194,6 +207,15 @@ impl CompactionJob<'_> {
             }
             from = entry.end_of_bucket();
         }
+        // The entries of a local index have the values of attributes.
+        let indexes = StoredIndexes(self.node);
+        if indexes.oldest_removal().await?.is_some_and(|oldest| oldest <= since) {
+            return Err(Blocker::LocalRemovals);
+        }
+        if !indexes.discard_deleted(JobKind::Compaction).await? {
+            return Err(Paused(JobKind::Compaction).into());
+        }
+        self.purges_awaited_since = None;
         Ok(())
     }
 
@@ -212,10 +234,10 @@ impl CompactionJob<'_> {
     }
 
     /// Reads all records of some partitions.
-    async fn sweep(&mut self, partitions: RangeInclusive<u16>, erasure: Option<WallTime>) -> Result<(), Blocker> {
+    async fn sweep(&mut self, partitions: RangeInclusive<u16>, state: Compaction) -> Result<(), Blocker> {
         let first = Bytes::copy_from_slice(&partitions.start().to_be_bytes());
         let until = Bytes::from([&partitions.end().to_be_bytes()[..], &[u8::MAX; 12]].concat());
-        if erasure.is_some() && self.erasure_seen.take().is_some() {
+        if state.erases_before.is_some() && self.erasure_seen.take().is_some() {
             // The sweep of an upgrade may have been under way.
             self.swept_through = Bytes::new();
         }
@@ -224,7 +246,7 @@ impl CompactionJob<'_> {
             let from = first.clone().max(successor(&self.swept_through));
             let range = Range::of_records(from, until.clone(), usize::MAX, page_bytes(permit.grant));
             let read = self.node.reader.read(range).await?;
-            self.sweep_page(&read, erasure).await?;
+            self.sweep_page(&read, state).await?;
             let records = u32::try_from(read.entries.len()).unwrap_or(u32::MAX);
             permit.finish(StepReport {
                 outcome: Delivered { tried: records, delivered: records },
@@ -241,11 +263,12 @@ impl CompactionJob<'_> {
         Ok(())
     }
 
-    /// Indexes the tombstones. For an erasure, also drops old replies, the records of deleted buckets, and corrupt records.
-    async fn sweep_page(&self, read: &RangeRead, erasure: Option<WallTime>) -> Result<(), Blocker> {
+    /// Indexes the tombstones, and backfills local indexes. For an erasure, also drops old replies, the records of
+    /// deleted buckets, and corrupt records.
+    async fn sweep_page(&self, read: &RangeRead, state: Compaction) -> Result<(), Blocker> {
         let (records, ring) = (LocalRecords(self.node), self.node.ring());
         // The clocks of clients and of other nodes may be ahead.
-        let before = erasure.map(|time| WallTime(time.0 + self.attempt_age().as_millis() as u64));
+        let before = state.erases_before.map(|time| WallTime(time.0 + self.attempt_age().as_millis() as u64));
         let (mut entries, mut actions) = (Batch::new(), Vec::new());
         for (key, record) in &read.entries {
             let Ok(key) = StoredKey::parse(key.clone()) else { continue };
@@ -256,6 +279,9 @@ impl CompactionJob<'_> {
                 Some(before) if Record::has_replies_before(record, before) => Some(Action::DropReplies(before)),
                 _ => None,
             };
+            if !state.has_local_entries && is_intact && ring.locally_indexed().contains_key(&key.bucket()) {
+                actions.extend(records.local_target(key.clone()).map(|target| (target, Action::Rewrite)));
+            }
             // A change feed keeps a tombstone for days, and an erasure need not wait for those of later deletes.
             let is_later = |before: WallTime| {
                 Record::feed_dot(record).is_some_and(|dot| u64::from(dot.time.seconds) * 1000 > before.0)

@@ -13,6 +13,7 @@ use cartwheel::message::client::JobKind;
 use cartwheel::store::{Family, Range, SliceId, StoredKey, index, successor};
 
 use super::context::NodeContext;
+use super::local_indexes::StoredIndexes;
 use super::local_records::LocalRecords;
 use super::streams::page_bytes;
 
@@ -72,7 +73,11 @@ impl Sweep<'_> {
         for (keyspace, bucket) in ordered {
             is_whole &= self.sweep_ordered(keyspace, bucket).await?;
         }
-        Some(is_whole)
+        match StoredIndexes(self.0).discard_deleted(JobKind::Cleanup).await {
+            Ok(true) => Some(is_whole),
+            Ok(false) => None,
+            Err(_) => Some(false),
+        }
     }
 
     /// Like [`Self::sweep`], for an ordered bucket, whose index has its keys.

@@ -12,8 +12,8 @@ use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor,
-    backfill_dedup_histories, catch_up, cleanup, compact, expire, publish_sizes, purge_tombstones, recover,
-    release_slices, scrub, sweep_deleted_buckets, trim,
+    backfill_dedup_histories, catch_up, cleanup, compact, expire, publish_sizes, purge_local_removals,
+    purge_tombstones, recover, release_slices, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
@@ -70,6 +70,7 @@ impl NodeParts {
         self.start_job("release", release_slices);
         self.start_job("deleted buckets", sweep_deleted_buckets);
         self.start_job("expiry", expire);
+        self.start_job("local indexes", purge_local_removals);
         self.start_job("trim", trim);
         self.start_job("bucket sizes", publish_sizes);
         let tails = Arc::clone(&self.tails);
@@ -173,6 +174,7 @@ impl NodeParts {
             large_records: Arc::clone(&self.services.shards.large_records),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
             key_log_records_min: config.repair.key_log_records_min,
+            table_rules: self.options.ports.tables.clone(),
             ring: self.ring.clone(),
             hint_quota: self.background.published.hint_quota.clone(),
             gc_watermark: self.background.published.gc_watermark.clone(),

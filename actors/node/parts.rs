@@ -125,9 +125,10 @@ impl NodeParts {
             background: Arc::clone(&background),
             redis: Arc::default(),
             tables: Arc::default(),
+            list_outcomes: Arc::default(),
         };
-        let transactions = Arc::new(routes.transactions());
-        let router = routes.router(&transactions)?;
+        let (transactions, queries) = (Arc::new(routes.transactions()), Arc::new(routes.queries()));
+        let router = routes.router(&transactions, &queries)?;
 
         let services = Services {
             tls: options.runtime.tls.clone(),
@@ -152,6 +153,7 @@ impl NodeParts {
             tables: routes.tables,
             scheduler: background.scheduler.clone(),
             transactions,
+            queries,
         };
         Ok(Self {
             buckets: layout_source(&peers, &ring, mailboxes),

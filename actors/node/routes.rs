@@ -46,11 +46,18 @@ pub struct Routes<'a> {
     pub transaction_steps: Arc<Steps>,
     pub redis: Arc<SharedStats<RedisNotices>>,
     pub tables: Arc<SharedStats<TableStats>>,
+    /// The outcomes of listings, scans and queries.
+    pub list_outcomes: Arc<SharedStats<OutcomeCounters>>,
 }
 
 impl Routes<'_> {
+    pub fn queries(&self) -> Queries {
+        let config = &self.options.config;
+        Queries::new(self.lists(), millis(config.coordination.silent_ms), config.repair.dead_run_min)
+    }
+
     /// A router with a handler for every message kind off the hot path.
-    pub fn router(&self, transactions: &Arc<Transactions>) -> Result<Router, MissingHandler> {
+    pub fn router(&self, transactions: &Arc<Transactions>, queries: &Arc<Queries>) -> Result<Router, MissingHandler> {
         let mut router = Router::default();
         let layouts = self.layouts();
         let metadata = self.buckets(layouts.clone());
@@ -63,14 +70,12 @@ impl Routes<'_> {
         .routes(&mut router);
         BackupAdmin(metadata.clone(), Arc::clone(&self.background.rebuild)).routes(&mut router);
         metadata.routes(&mut router);
-        let lists = Arc::default();
-        self.lists(&lists).routes(&mut router);
-        let silent_after = millis(self.options.config.coordination.silent_ms);
-        Queries::new(self.lists(&lists), silent_after, self.options.config.repair.dead_run_min).routes(&mut router);
+        self.lists().routes(&mut router);
+        queries.routes(&mut router);
         transactions.routes(&mut router);
         let watches =
             Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
-        self.status(lists, &watches).routes(&mut router);
+        self.status(&watches).routes(&mut router);
         crate::server::feed::routes(watches, &mut router);
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
@@ -146,7 +151,7 @@ impl Routes<'_> {
         }
     }
 
-    fn lists(&self, outcomes: &Arc<SharedStats<OutcomeCounters>>) -> Listings {
+    fn lists(&self) -> Listings {
         Listings {
             node: self.identity.node,
             ring: self.shards.ring.clone(),
@@ -158,12 +163,12 @@ impl Routes<'_> {
             rebuild: Arc::clone(&self.background.rebuild),
             reader: self.background.reader.foreground(),
             layout_sync: self.mailboxes.layout_sync.address().recipient(),
-            outcomes: Arc::clone(outcomes),
+            outcomes: Arc::clone(&self.list_outcomes),
             secret: self.options.config.cluster.secret.clone(),
         }
     }
 
-    fn status(&self, lists: Arc<SharedStats<OutcomeCounters>>, watches: &Watches) -> StatusAdmin {
+    fn status(&self, watches: &Watches) -> StatusAdmin {
         let drain = Arc::clone(&self.drain);
         StatusAdmin {
             identity: self.identity.clone(),
@@ -178,7 +183,7 @@ impl Routes<'_> {
             peer_states: Arc::clone(&self.peer_states),
             members: self.members.clone(),
             hints: self.background.published.hint_stats.clone(),
-            lists,
+            lists: Arc::clone(&self.list_outcomes),
             watches: Arc::clone(&watches.outcomes),
             transactions: Arc::clone(&self.transaction_steps.counters),
             redis: Arc::clone(&self.redis),

@@ -27,7 +27,7 @@ pub use gateway::{NodeStats, NodeStatsSources};
 pub use handshake::accept_frames;
 pub use key_call::{KeyCall, KeyError};
 pub use list::Listings;
-pub use query::Queries;
+pub use query::{Queries, QuerySource};
 pub use services::Services;
 pub use transaction::TransactionOutcome;
 

@@ -1,5 +1,6 @@
 //! Queries: reads this node's records of a partition key, and assembles pages for clients.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,14 @@ use crate::bridge::{CallError, Envelope, Router};
 const CONFIRMS_MAX: usize = 32;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// What the keys of a query are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuerySource {
+    Records,
+    /// See [`QueryPage::of_local_index`]. The query fails with `NotOrdered` until a quorum has stored the index.
+    LocalIndex,
+}
+
 pub struct Queries {
     lists: Listings,
     /// The time after which an owner that has not replied counts as down.
@@ -35,16 +44,12 @@ impl Queries {
         Self { lists, silent_after, dead_run_min, confirms: Arc::new(Semaphore::new(CONFIRMS_MAX)) }
     }
 
-    pub fn routes(self, router: &mut Router) {
-        let shared = Arc::new(self);
+    pub fn routes(self: &Arc<Self>, router: &mut Router) {
+        let shared = Arc::clone(self);
         let queries = Arc::clone(&shared);
         router.route_command(move |query: Query, envelope| {
             let queries = Arc::clone(&queries);
-            async move {
-                let queried = queries.page(query, &envelope).await;
-                queries.lists.outcomes.lock().count(&queried);
-                queried
-            }
+            async move { queries.query(query, QuerySource::Records, &envelope).await }
         });
         let queries = Arc::clone(&shared);
         router.route_command(move |scan: Scan, envelope| {
@@ -66,6 +71,17 @@ impl Queries {
         });
     }
 
+    pub(super) async fn query(
+        &self,
+        query: Query,
+        source: QuerySource,
+        envelope: &Envelope,
+    ) -> Result<Queried, RequestError> {
+        let queried = self.page(query, source, envelope).await;
+        self.lists.outcomes.lock().count(&queried);
+        queried
+    }
+
     /// A page of a scan, by a query if the bucket has no ordered keys.
     async fn scan(&self, mut scan: Scan, envelope: &Envelope) -> Result<Scanned, RequestError> {
         let Listings { buckets, secret, .. } = &self.lists;
@@ -74,7 +90,7 @@ impl Queries {
         let page = if PrefixScan::serves(&bucket, &scan) {
             let scan = PrefixScan::begin(bucket.id, scan)?;
             match scan.query() {
-                Some(query) => scan.finish(self.page(query, envelope).await?),
+                Some(query) => scan.finish(self.page(query, QuerySource::Records, envelope).await?),
                 None => Scanned::default(),
             }
         } else {
@@ -83,10 +99,14 @@ impl Queries {
         Ok(Scanned { next: secret.seal_cursor(&page.next), ..page })
     }
 
-    async fn page(&self, query: Query, envelope: &Envelope) -> Result<Queried, RequestError> {
+    async fn page(&self, query: Query, source: QuerySource, envelope: &Envelope) -> Result<Queried, RequestError> {
         let Listings { buckets, shards, .. } = &self.lists;
         let (began, partition_key) = (self.lists.clock.now(), query.partition_key.clone());
-        let mut page = QueryPage::begin(&*buckets.ring_of(&query.bucket).await?, query, self.dead_run_min)?;
+        let ring = buckets.ring_of(&query.bucket).await?;
+        let mut page = QueryPage::begin(&ring, query, self.dead_run_min)?;
+        if source == QuerySource::LocalIndex {
+            page = page.of_local_index(&ring)?;
+        }
         shards.meter.count_query(page.bucket(), &partition_key);
         envelope.trace.name(&page.bucket().name, Some(&partition_key));
         let filled = self.fill(&mut page, began, envelope.wait).await;
@@ -206,9 +226,23 @@ impl Queries {
         if bucket.is_linearizable() && rebuild.awaits_seed() {
             return Err(not_serving("its store may be an old copy, and no seed has replied"));
         }
+        if query.reads_a_local_index() && !rebuild.compaction().is_some_and(|state| state.has_local_entries) {
+            return Err(RequestError::NotOrdered { name: bucket.name.clone() });
+        }
         let (before, snapshot) = (Arc::clone(&query), ring.clone());
-        let terms = shards.at_replica(slice, move |at| at.machine.query_terms((&snapshot.read(), node), &before));
-        let terms = terms.await?.ok_or_else(|| not_serving("it does not own the partition key in this layout"))?;
+        // A range in memory is read at once: each further hop between threads costs as much as ten items.
+        let begun = shards.at_replica(slice, move |at| {
+            let ring = snapshot.read();
+            let terms = at.machine.query_terms((&ring, node), &before)?;
+            match at.store.peek_range(&before.range(&terms)) {
+                Some(read) => at.machine.answer_query((&ring, node), &before, terms, read).map(ControlFlow::Break),
+                None => Some(ControlFlow::Continue(terms)),
+            }
+        });
+        let terms = match begun.await?.ok_or_else(|| not_serving("it does not own the partition key in this layout"))? {
+            ControlFlow::Break(reply) => return Ok(reply),
+            ControlFlow::Continue(terms) => terms,
+        };
         let (read, snapshot) = (reader.read(query.range(&terms)).await?, ring.clone());
         let reply =
             shards.at_replica(slice, move |at| at.machine.answer_query((&snapshot.read(), node), &query, terms, read));
@@ -220,6 +254,7 @@ fn note_reply(round: &mut QueryRound, owner: NodeId, reply: Result<ReplicaQuerie
     match reply {
         Ok(reply) => round.answered(owner, reply),
         Err(CallError::Unreachable { .. } | CallError::TimedOut { .. }) => round.disconnected(owner),
+        Err(CallError::Refused(RequestError::NotOrdered { .. })) => round.lacks_index(owner),
         Err(_) => round.refused(owner),
     }
 }

@@ -58,6 +58,7 @@ pub struct Services {
     pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,
     pub scheduler: crate::background::SchedulerHandle,
     pub transactions: Arc<super::transaction::Transactions>,
+    pub queries: Arc<super::Queries>,
 }
 
 impl Services {
@@ -118,7 +119,7 @@ impl Services {
         outcome
     }
 
-    fn count_time(&self, caller: &Caller, kind: Kind, bucket: Option<&str>, duration: Duration) {
+    pub(super) fn count_time(&self, caller: &Caller, kind: Kind, bucket: Option<&str>, duration: Duration) {
         let page = match kind {
             Query::KIND => "query",
             Scan::KIND => "scan",
@@ -143,7 +144,7 @@ impl Services {
     }
 
     /// A page of a listing or a query counts as one request for the rate limit of its bucket.
-    fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
+    pub(super) fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         let ShardDispatcher { ring, meter, clock, .. } = &*self.shards;
         if matches!(kind, List::KIND | Scan::KIND | Query::KIND)
             && let Some(name) = bucket

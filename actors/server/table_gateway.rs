@@ -6,12 +6,13 @@ use std::sync::Arc;
 use cartwheel::auth::{Authority, Principal};
 use cartwheel::background::{JobProgress, Paused};
 use cartwheel::bucket::Bucket;
+use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{JobKind, RequestError, Transact};
+use cartwheel::message::client::{JobKind, Queried, Query, RequestError, Transact};
 use cartwheel::ring::Ring;
 use cartwheel::usage::Holder;
 
-use super::{Caller, Gateway, TransactionOutcome};
+use super::{Caller, Gateway, QuerySource, TransactionOutcome};
 use crate::background::Permit;
 use crate::bridge::Envelope;
 use crate::runtime::{Account, SharedStats, TableStats, micros};
@@ -36,6 +37,18 @@ impl Gateway {
         let outcome = self.services.transactions.transact_items(request, canonical_digest, envelope).await;
         caller.trace.count(|costs| costs.transactions_us += micros(self.services.shards.clock.now().since(began)));
         outcome
+    }
+
+    /// A page of a query, as [`Self::ask`] returns it, but without encoding the items. The caller has checked the role.
+    pub async fn query(&self, caller: &Caller, query: Query, source: QuerySource) -> Result<Queried, RequestError> {
+        let (services, bucket) = (&self.services, query.bucket.clone());
+        services.limit_listings(Query::KIND, Some(&bucket))?;
+        let envelope = Envelope { trace: caller.trace.clone(), ..services.envelope(0) };
+        let _page = caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?;
+        let began = services.shards.clock.now();
+        let queried = tokio::time::timeout(envelope.wait, services.queries.query(query, source, &envelope)).await;
+        services.count_time(caller, Query::KIND, Some(&bucket), services.shards.clock.now().since(began));
+        queried.unwrap_or_else(|_| Err(RequestError::no_reply_within(envelope.wait)))
     }
 
     /// The user who has an access key, and the secrets that the key may have: two while the cluster secret changes.

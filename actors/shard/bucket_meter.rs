@@ -11,7 +11,7 @@ use cartwheel::message::client::{BucketSize, BucketUsage, ErrorKind, HotKeys, Ho
 use cartwheel::node::ShardId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::usage::{HotKeySketch, RateLimiter};
+use cartwheel::usage::{HotKeySketch, LargestKeys, RateLimiter};
 use tokio::time::{Instant, sleep};
 
 use super::RequestLog;
@@ -26,6 +26,8 @@ pub struct BucketMeter {
     /// The last survey of the job in `background/bucket_sizes.rs`.
     pub sizes: Snapshot<BTreeMap<BucketId, BucketSize>>,
     pub log: RequestLog,
+    /// The scrub is the only writer.
+    pub largest: Snapshot<LargestKeys>,
     /// Shards share the tokens, so that one hot key can use the whole limit.
     limiters: Locked<BTreeMap<BucketId, RateLimiter>>,
     shards: Vec<Locked<ShardMeter>>,
@@ -42,7 +44,7 @@ struct ShardMeter {
 impl BucketMeter {
     pub fn new(shards: u16, log: RequestLog) -> Self {
         let shards = (0..shards).map(|_| Locked::default()).collect();
-        Self { sizes: Snapshot::default(), log, limiters: Locked::default(), shards }
+        Self { sizes: Snapshot::default(), log, largest: Snapshot::default(), limiters: Locked::default(), shards }
     }
 
     pub(super) fn count(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) {
@@ -109,9 +111,11 @@ impl BucketMeter {
 
     pub async fn sample(
         self: Arc<Self>,
+        ring: Arc<Ring>,
         HotKeys { bucket }: HotKeys,
         timeout: Duration,
     ) -> Result<HotKeysDescription, RequestError> {
+        let largest = self.largest.current().largest(&ring, bucket.as_deref());
         let (sketch, began) = (Arc::new(Locked::new(HotKeySketch::of(bucket))), Instant::now());
         for shard in &self.shards {
             let samples = &mut shard.lock().samples;
@@ -122,7 +126,11 @@ impl BucketMeter {
             samples.push(Arc::downgrade(&sketch));
         }
         sleep(SAMPLE_TIME.min(timeout * 3 / 4)).await;
-        Ok(HotKeysDescription { sampled_ms: began.elapsed().as_millis() as u64, keys: sketch.lock().hottest() })
+        Ok(HotKeysDescription {
+            sampled_ms: began.elapsed().as_millis() as u64,
+            keys: sketch.lock().hottest(),
+            largest,
+        })
     }
 }
 

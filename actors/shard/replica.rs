@@ -19,8 +19,8 @@ use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::message::register::AcceptorRequest;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::register::Promises;
-use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
+use cartwheel::register::{PortRules, Promises};
+use cartwheel::replica::{Action, BulkStep, Command, Effect, LocalIndexes, Replica, ReplicaError};
 use cartwheel::ring::Ring;
 use cartwheel::store::{
     Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Range, ReadPriority, Submission, Ticket,
@@ -63,6 +63,8 @@ pub struct ReplicaParts {
     pub cache_bytes: usize,
     /// The records from which a slice has a key log.
     pub key_log_records_min: u32,
+    /// The rules that derive the entries of local indexes.
+    pub table_rules: Option<Arc<dyn PortRules>>,
     /// The ring, for the epoch and phase that replies carry.
     pub ring: Snapshot<Ring>,
     /// The quota for further hints.
@@ -201,6 +203,11 @@ impl ReplicaActor {
         if ring.active_version() >= VERSION_OF_1_2 {
             self.machine.enable_version_3(self.parts.key_log_records_min);
             self.machine.update_erasure(ring.erase_before());
+            let indexes = self.machine.local_indexes();
+            if !Arc::ptr_eq(&indexes.tables, ring.locally_indexed()) {
+                *indexes =
+                    LocalIndexes { tables: Arc::clone(ring.locally_indexed()), rules: self.parts.table_rules.clone() };
+            }
         }
         let writer = self.machine.log_writer();
         if !Arc::ptr_eq(&writer.buckets, ring.feeds()) {

@@ -9,7 +9,7 @@ use cartwheel::merkle::{LEAVES, Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::ShardId;
 use cartwheel::replica::{Effect, Replica};
-use cartwheel::store::{Batch, DirtySlice, SliceId};
+use cartwheel::store::{Batch, DirtySlice, ReplicaStore, SliceId};
 use cartwheel::version::{Generation, Origin};
 
 use super::dispatcher::ShardDispatcher;
@@ -21,6 +21,7 @@ pub(crate) struct AtReplica<'a> {
     pub shard: ShardId,
     pub machine: &'a mut Replica<Requester>,
     pub effects: &'a mut Vec<Effect<Requester>>,
+    pub store: &'a dyn ReplicaStore,
 }
 
 /// Runs a function on the replica. A starting replica replies `None`.
@@ -36,7 +37,12 @@ impl<T: 'static> Handler<Run<T>> for ReplicaActor {
     fn handle(&mut self, Run(run): Run<T>, _: &mut Self::Context) -> Option<T> {
         // An idle shard must enter a new generation too: its origin would keep the old generations open.
         self.machine.update_generation(self.parts.rebuild.generation());
-        let at = AtReplica { shard: self.parts.shard, machine: &mut self.machine, effects: &mut self.effects };
+        let at = AtReplica {
+            shard: self.parts.shard,
+            machine: &mut self.machine,
+            effects: &mut self.effects,
+            store: &*self.parts.runtime.store,
+        };
         let result = self.startup.is_none().then(|| run(at))?;
         self.flush();
         Some(result)

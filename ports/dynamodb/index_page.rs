@@ -1,4 +1,4 @@
-//! The items of one page of a global index (docs/internals/INDEXES.md).
+//! The items of one page of an index (docs/internals/INDEXES.md).
 //!
 //! An entry only names an item. The item's place in the page is the index key that the item has when it is read, which
 //! may be before or after the entry, so no item is passed on until the page is complete.
@@ -10,10 +10,11 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
 use cartwheel::table::{Index, IndexProjection, TableSchema};
 use cartwheel_dynamodb_api::{MAX_PAGE_BYTES, Range};
-use cartwheel_items::{Outline, encode_item, is_projected, item_size};
+use cartwheel_items::{Item, Outline, encode_item, is_projected, item_size};
 
 use crate::index_entries::{NamedItem, decoded};
 use crate::keys::{KeyRange, entry_key, sort_part};
+use crate::last_key;
 
 pub struct IndexPage<'a> {
     schema: &'a TableSchema,
@@ -90,9 +91,19 @@ impl<'a> IndexPage<'a> {
         self.passed.len() >= self.limit || self.passed_bytes >= MAX_PAGE_BYTES
     }
 
-    /// Ends the page at the last entry that was read. A later page finds the items that have moved beyond it.
-    pub fn cut(&mut self) {
+    /// Ends a query's page at the last entry that was read, and returns the entry's key attributes. A later page finds the
+    /// items that have moved beyond the entry. `None` if the page is full anyway, or no item can have the entry.
+    pub fn cut_at(&mut self, entry: &Bytes) -> Option<Item> {
+        let Range::Query { partition, .. } = self.range else {
+            return None;
+        };
+        if self.is_full() {
+            return None;
+        }
+        let reached = last_key::of_entry(self.schema, self.index, partition, entry)?;
+        self.pass(entry);
         self.ahead.clear();
+        Some(reached)
     }
 
     /// The encoded items in the order of the read. The page must be full or cut, or have passed all entries of its range.
@@ -115,7 +126,7 @@ impl<'a> IndexPage<'a> {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_items::{Item, SortCondition, Value, decode_item};
+    use cartwheel_items::{SortCondition, Value, decode_item};
 
     use super::*;
     use crate::keys::item_key;

@@ -3,6 +3,7 @@
 //! ```text
 //!   item    segment hash ":" partition key, with "%" and "/" escaped  "/" sort key
 //!   entry   index number ":" segment hash ":" hash of the partition key "/" escaped sort key, 0, 1 | key of the item
+//!   local   the item's key up to "/" | entry
 //! ```
 //!
 //! Numbers and hashes are hexadecimal. The segment hash makes each segment of a Scan one range of keys.
@@ -28,6 +29,12 @@ pub fn item_key(schema: &TableSchema, item: &Item) -> Option<Bytes> {
 /// The keys of the entries that an item has in the global indexes of its table.
 pub fn entry_keys(schema: &TableSchema, key: &[u8], item: &Item) -> Vec<Bytes> {
     schema.global_indexes().filter_map(|index| entry_key(index, key, item)).collect()
+}
+
+/// The entries that an item has in the local indexes of its table: each is a key of the item's partition key.
+pub fn local_entries(schema: &TableSchema, key: &[u8], item: &Item) -> Vec<Bytes> {
+    let entries = schema.local_indexes().filter_map(|index| entry_key(index, key, item));
+    entries.map(|entry| [partition_part(key), &[SORT_KEY_SEPARATOR], &entry].concat().into()).collect()
 }
 
 /// The key of an item's entry; `None` if the item is not in the index.
@@ -156,6 +163,12 @@ impl KeyRange {
             Some(SortCondition::Between(low, high)) => range(encoded(low), Some(after(high))),
             Some(SortCondition::BeginsWith(value)) => Self { prefix: encoded(value), ..Self::default() },
         }
+    }
+
+    /// The range of the keys that are `head` and then a key of this range.
+    pub fn after(&self, head: &[u8]) -> Self {
+        let joined = |key: &[u8]| [head, key].concat();
+        Self { prefix: joined(&self.prefix), start: joined(&self.start), end: self.end.as_deref().map(joined) }
     }
 
     /// Narrows the range to the keys after `key`, in the direction of the read.

@@ -6,20 +6,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::key::SORT_KEY_SEPARATOR;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::client::{ErrorKind, QueriedItem, Query, RequestError, Scan};
 use cartwheel::table::Index;
+use cartwheel_actors::QuerySource;
 use cartwheel_dynamodb_api::{Range, Read, Wants};
 use cartwheel_items::{Item, SortCondition, Value, has_key};
 use tokio::time::{Instant, timeout};
 
-use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, Stale, outline_of};
+use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, NamedItem, Stale, outline_of};
 use crate::index_page::IndexPage;
-use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, sort_part};
+use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, parse_entry, sort_part};
 use crate::last_key;
-use crate::session::Session;
+use crate::session::{self, Session};
 
-/// The most stored bytes of one partition key that a query of a local index reads and sorts.
+/// The most stored bytes of one partition key that a query reads and sorts, while its local index is not stored yet.
 const COLLECTION_LEN_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a read waits for the removal of the stale entries that it has met.
@@ -27,6 +29,10 @@ const REMOVAL_TIME: Duration = Duration::from_millis(100);
 
 /// The time after which a query that has met only deleted items, or too few others, returns its progress.
 const PROGRESS_AFTER: Duration = Duration::from_secs(5);
+
+/// A scan of small items gets more of them at once, since each round of gets wakes the threads of two owners.
+const SCAN_BYTES_AT_ONCE: usize = 256 * 1024;
+const SCAN_ITEMS_AT_ONCE_MAX: usize = 256;
 
 pub struct Reader<'a, F> {
     /// The caller's role and the table's rate limit were checked before.
@@ -40,6 +46,7 @@ pub struct Reader<'a, F> {
 struct Pages {
     /// `None` after the last page.
     next: Option<Query>,
+    source: QuerySource,
     began: Instant,
 }
 
@@ -57,14 +64,15 @@ impl Pages {
             limit,
             accepts_progress: Some(true),
         };
-        Self { next: if is_empty { None } else { Some(query) }, began: Instant::now() }
+        Self { next: if is_empty { None } else { Some(query) }, source: QuerySource::Records, began: Instant::now() }
     }
 
     async fn next(&mut self, session: &Session<'_>) -> Result<Option<Vec<QueriedItem>>, RequestError> {
         let Some(query) = self.next.take() else {
             return Ok(None);
         };
-        let page = session.ask(&query).await?;
+        let page =
+            session::read(async || session.gateway.query(&session.caller, query.clone(), self.source).await).await?;
         if !page.next.is_empty() {
             self.next = Some(Query { cursor: page.next, limit: grown(query.limit), ..query });
         }
@@ -102,9 +110,13 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
                     range.skip_through(sort_part(&after), is_reversed);
                 }
                 if index.is_global {
-                    self.query_global(index, partition, range, is_reversed).await
-                } else {
-                    self.query_local(index, partition, range, is_reversed).await.map(|()| None)
+                    return self.query_global(index, partition, range, is_reversed).await;
+                }
+                match self.query_local(index, partition, range.clone(), is_reversed).await {
+                    Err(RequestError::NotOrdered { .. }) => {
+                        self.sort_partition(index, partition, range, is_reversed).await.map(|()| None)
+                    }
+                    outcome => outcome,
                 }
             }
         }
@@ -167,12 +179,47 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         {
             let listed = Vec::from_iter(listed.into_iter().map(|entry| (entry.key, entry.got.version.unwrap_or(0))));
             self.fill(&mut page, &entries, &listed).await?;
-            if !page.is_full()
-                && let Some(entry) = pages.overdue_at()
-                && let Some(reached) = last_key::of_entry(&self.read.table.schema, index, partition, entry)
+            if let Some(entry) = pages.overdue_at()
+                && let Some(reached) = page.cut_at(entry)
             {
-                page.pass(entry);
-                page.cut();
+                self.take_page(page);
+                return Ok(Some(reached));
+            }
+        }
+        self.take_page(page);
+        Ok(None)
+    }
+
+    async fn query_local(
+        &mut self,
+        index: &'a Index,
+        partition: &Value,
+        range: KeyRange,
+        reverse: bool,
+    ) -> Result<Option<Item>, RequestError> {
+        let entries = range.after(&[entry_partition(index, partition), vec![SORT_KEY_SEPARATOR]].concat());
+        let pages = Pages::new(&self.bucket.name, item_partition(partition), entries, reverse, self.limit());
+        let mut pages = Pages { source: QuerySource::LocalIndex, ..pages };
+        let mut page = self.index_page(index, range);
+        while !page.is_full()
+            && let Some(listed) = pages.next(&self.session).await?
+        {
+            for QueriedItem { key: local, mut got } in listed {
+                let entry = local.slice_ref(sort_part(&local));
+                if let (Some((_, key)), Some(stored)) = (parse_entry(&entry), got.values.pop()) {
+                    let outline = outline_of(&self.read.table.schema, &stored.value)?;
+                    self.session.held.add(page.add(NamedItem {
+                        entry: entry.clone(),
+                        key,
+                        stored: stored.value,
+                        outline,
+                    })?);
+                }
+                page.pass(&entry);
+            }
+            if let Some(local) = pages.overdue_at()
+                && let Some(reached) = page.cut_at(&local.slice_ref(sort_part(local)))
+            {
                 self.take_page(page);
                 return Ok(Some(reached));
             }
@@ -215,8 +262,8 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         }
     }
 
-    /// A local index stores nothing: its query sorts the items of the partition key.
-    async fn query_local(
+    /// The query of a local index that the owners have not stored yet, after an upgrade from 1.1.
+    async fn sort_partition(
         &mut self,
         index: &Index,
         partition: &Value,
@@ -243,7 +290,7 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
             }
             if collection_len > COLLECTION_LEN_MAX {
                 let message = format!(
-                    "the items of this partition key have over {COLLECTION_LEN_MAX} bytes, which is the limit for a query of a local secondary index: add a global index with the same key"
+                    "the items of this partition key have over {COLLECTION_LEN_MAX} bytes, which is the limit for a query of a local secondary index until the upgrade to 1.2 is activated, and the job `compaction` has stored the index"
                 );
                 return Err(RequestError::Other { kind: ErrorKind::FixRequest, message });
             }
@@ -294,12 +341,17 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         }
     }
 
-    async fn take_items(&mut self, keys: &[Bytes]) -> Result<Wants, RequestError> {
-        for keys in keys.chunks(ITEMS_AT_ONCE) {
-            for got in self.session.as_node().get_all(&self.bucket.name, keys.to_vec()).await? {
+    async fn take_items(&mut self, mut keys: &[Bytes]) -> Result<Wants, RequestError> {
+        let (mut at_once, mut longest) = (ITEMS_AT_ONCE, 1);
+        while let Some(some) = keys.split_off(..at_once.min(keys.len()))
+            && !some.is_empty()
+        {
+            for got in self.session.as_node().get_all(&self.bucket.name, some.to_vec()).await? {
                 let Some(stored) = got.values.first() else {
                     continue;
                 };
+                longest = longest.max(stored.value.len());
+                at_once = (SCAN_BYTES_AT_ONCE / longest).clamp(ITEMS_AT_ONCE, SCAN_ITEMS_AT_ONCE_MAX);
                 if let Some(local) = self.read.index
                     && !has_key(&outline_of(&self.read.table.schema, &stored.value)?.attributes, &local.key)
                 {

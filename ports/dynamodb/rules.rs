@@ -12,7 +12,8 @@ use cartwheel::table::TableSchema;
 use cartwheel::time::WallTime;
 use cartwheel_items::{Effect, Item, ItemWrite, Value, WriteOutcome, check_item, decode_item, encode_item};
 
-use crate::keys::{entry_keys, item_key};
+use crate::index_entries::outline_of;
+use crate::keys::{entry_keys, item_key, local_entries};
 
 /// DynamoDB ignores an expiry that is more than five years old, which is likely no time at all.
 const EXPIRY_AGE_MAX_MS: u64 = 5 * 365 * 24 * 3600 * 1000;
@@ -92,6 +93,14 @@ impl PortRules for ItemRules {
             Some(expected) if expected == key => Ok(()),
             expected => Err(format!("this item has the key \"{}\"", expected.unwrap_or_default().escape_ascii())),
         }
+    }
+
+    fn local_entries(&self, table: &Bucket, key: &[u8], value: &[u8]) -> Vec<Bytes> {
+        let Some(schema) = &table.table else {
+            return Vec::new();
+        };
+        // A value was validated when it was written.
+        outline_of(schema, value).map_or(Vec::new(), |outline| local_entries(schema, key, &outline.attributes))
     }
 
     fn expiry(&self, table: &Bucket, value: &[u8], now: WallTime) -> Option<u64> {

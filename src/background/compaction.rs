@@ -21,6 +21,8 @@ pub struct Compaction {
     pub erased_before: Option<WallTime>,
     /// The epoch of the layout in which the erasure in progress has begun.
     pub epoch: u64,
+    /// Whether the records from before the activation have the entries of their local indexes.
+    pub has_local_entries: bool,
 }
 
 /// The phases in their order. A number is that of the next partition.
@@ -28,7 +30,7 @@ pub struct Compaction {
 pub enum CompactionPhase {
     /// Only for an erasure: waits until the store has every delete before its time.
     AwaitingDeletes,
-    /// Reads all records, to index the tombstones, and for an erasure to drop old replies.
+    /// Reads all records, to index the tombstones and the items of local indexes, and for an erasure to drop old replies.
     Sweeping(u16),
     /// Only for an erasure: waits until the tombstones that the sweep has found are purged.
     AwaitingPurges,
@@ -42,7 +44,7 @@ impl Compaction {
     /// The state of a store that has not run the job yet.
     pub fn at_activation(has_records: bool) -> Self {
         let phase = if has_records { CompactionPhase::Sweeping(0) } else { CompactionPhase::Done };
-        Self { phase, erases_before: None, erased_before: None, epoch: 0 }
+        Self { phase, erases_before: None, erased_before: None, epoch: 0, has_local_entries: !has_records }
     }
 
     /// Begins the erasure that the cluster metadata asks for, if it is new. An erasure in progress ends first, or
@@ -78,7 +80,8 @@ impl Compaction {
             Compacting(_) | CompactingTheRest | Done => Done,
         };
         let erased_before = if phase == Done { self.erased_before.max(self.erases_before) } else { self.erased_before };
-        Self { phase, erased_before, ..self }
+        let has_local_entries = self.has_local_entries || matches!(self.phase, Sweeping(_)) && !has_more;
+        Self { phase, erased_before, has_local_entries, ..self }
     }
 
     /// The partitions that were swept, plus those that were compacted: at most twice `partitions`.

@@ -5,6 +5,7 @@ mod concurrency;
 mod expiry_scan;
 mod job;
 mod rate;
+mod removal_scan;
 mod scheduler;
 mod throttle;
 
@@ -15,6 +16,7 @@ pub use expiry_scan::{ExpiryEntries, ExpiryScan};
 pub use job::JobProgress;
 pub use job::{JobSetting, JobSettings};
 pub use rate::Rate;
+pub use removal_scan::{Confirmed, RemovalScan};
 pub use scheduler::{Grant, Paused, Scheduler};
 pub use throttle::delay_factor;
 pub use throttle::{StepReport, Throttle};

@@ -223,7 +223,7 @@ impl Cause {
                 "Each was unknown, or over a limit or unsupported as sent. Check the application: some libraries hide errors."
             }
             Self::NonAtomicCommands { .. } => {
-                "Atomicity ends at 100 keys or 8 MiB. `--redis-atomicity strict` refuses these."
+                "Atomicity ends at 1000 keys or 8 MiB. `--redis-atomicity strict` refuses such writes, except DEL."
             }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::LaggingIndexes(_) => "Fix the error if there is one, or wait: the indexes may lack some items.",

@@ -72,6 +72,8 @@ impl Recount {
         let store_state = store_state.and_then(|store_state| StoreState::parse(store_state).ok());
         let mut store_state = store_state.unwrap_or_default();
         store_state.lose();
+        // Only a running node can derive the entries of local indexes, so its job `compaction` sweeps the records again.
+        store_state.compaction = None;
         batch.put(Family::Meta, Bytes::from_static(StoreState::KEY), store_state.to_bytes());
         batch
     }

@@ -30,16 +30,18 @@ pub struct ReplicaQuery {
     pub wants_values: bool,
     /// `None` before cluster version 3.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
-    pub dead_ranges: Option<DeadRangeUse>,
+    pub mode: Option<QueryMode>,
 }
 
-/// What an owner does about its dead ranges (TRANSACTIONS.md, "Dead ranges").
+/// What an owner reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DeadRangeUse {
-    /// The reply names them, and lacks their tombstones.
-    Skip,
-    /// The reply names them, and has their tombstones too.
-    Report,
+pub enum QueryMode {
+    /// The records. The reply names the dead ranges (TRANSACTIONS.md, "Dead ranges"), and lacks their tombstones.
+    SkipDead,
+    /// The records. The reply names the dead ranges, and has their tombstones too.
+    ReportDead,
+    /// The entries of a table's local indexes, with their removals (INDEXES.md). The reply has only keys.
+    LocalIndex,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,15 +15,18 @@ use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::listing::{CursorError, after_prefix};
 use crate::message::client::{ErrorKind, Got, Queried, QueriedItem, Query, RequestError};
 use crate::message::hello::VERSION_OF_1_2;
-use crate::message::query::{DeadRangeUse, ReplicaQuery, TombstonesConfirm};
+use crate::message::query::{QueryMode, ReplicaQuery, TombstonesConfirm};
 use crate::node::NodeId;
 use crate::register::Stage;
 use crate::ring::Ring;
-use crate::store::successor;
+use crate::store::{LocalEntry, successor};
 use crate::version::Attributes;
 
 /// The most gets at a time for keys that may have expired, beyond those that the page has room for.
 const SPARE_GETS_MAX: usize = 256;
+
+/// The most gets at a time for the items of a local index, each of up to 400 KiB.
+const LOCAL_GETS_MAX: usize = 32;
 
 #[derive(Debug)]
 pub struct QueryPage {
@@ -45,7 +48,7 @@ pub struct QueryPage {
     /// The gets that have found no value.
     empty_gets: usize,
     /// For the next round.
-    dead_ranges: DeadRangeUse,
+    mode: QueryMode,
     dead_run_min: usize,
     runs: TombstoneRuns,
 }
@@ -98,10 +101,19 @@ impl QueryPage {
             last_key: Bytes::new(),
             absent: 0,
             empty_gets: 0,
-            dead_ranges: DeadRangeUse::Skip,
+            mode: QueryMode::SkipDead,
             dead_run_min,
             runs: TombstoneRuns::new(edge, query.reverse, dead_run_min),
         })
+    }
+
+    /// Makes this a page of the [entries](LocalEntry) of a table's local indexes. Each key of the page is an entry, and
+    /// comes with the value of its item, which may have another entry by now. Fails before cluster version 3.
+    pub fn of_local_index(self, ring: &Ring) -> Result<Self, RequestError> {
+        if ring.active_version() < VERSION_OF_1_2 {
+            return Err(RequestError::NotOrdered { name: self.bucket.name.clone() });
+        }
+        Ok(Self { mode: QueryMode::LocalIndex, ..self })
     }
 
     pub fn bucket(&self) -> &Arc<Bucket> {
@@ -122,7 +134,7 @@ impl QueryPage {
         let limit = (self.limit - self.items.len()).saturating_mul(1 << (2 * self.rounds).min(10));
         self.rounds += 1;
         // Even one tombstone that only some owners skip would cost each query a second round.
-        self.runs.set_run_min(if self.dead_ranges == DeadRangeUse::Report { 1 } else { self.dead_run_min });
+        self.runs.set_run_min(if self.mode == QueryMode::ReportDead { 1 } else { self.dead_run_min });
         let request = ReplicaQuery {
             bucket: bucket.id,
             stage: Stage::of(ring.layout().view()),
@@ -131,7 +143,7 @@ impl QueryPage {
             reverse: self.reverse,
             limit: limit.min(LIST_LIMIT_MAX as usize) as u32,
             wants_values: false,
-            dead_ranges: (ring.active_version() >= VERSION_OF_1_2).then_some(self.dead_ranges),
+            mode: (ring.active_version() >= VERSION_OF_1_2).then_some(self.mode),
         };
         Ok(Some(QueryRound::new(ring, bucket, node, request)))
     }
@@ -151,6 +163,12 @@ impl QueryPage {
         let wanted = self.limit - self.items.len() + SPARE_GETS_MAX.min(3 * self.empty_gets);
         let candidates = self.pending.iter().filter(|(_, reading)| !matches!(reading, Reading::Tombstone(_)));
         let unknown = candidates.take(wanted).filter(|(_, reading)| matches!(reading, Reading::NeedsGet));
+        if self.mode == QueryMode::LocalIndex {
+            return unknown
+                .take(LOCAL_GETS_MAX)
+                .map(|(entry, _)| LocalEntry::item_of(entry).unwrap_or_default())
+                .collect();
+        }
         unknown.map(|(key, _)| key.clone()).collect()
     }
 
@@ -202,12 +220,14 @@ impl QueryPage {
     }
 
     fn end_round(&mut self, end: RoundEnd) {
-        self.dead_ranges = DeadRangeUse::Skip;
+        if self.mode == QueryMode::ReportDead {
+            self.mode = QueryMode::SkipDead;
+        }
         match end {
             RoundEnd::Whole => self.range.0 = self.range.1.clone(),
             RoundEnd::After(key) => self.pass(&key),
             RoundEnd::BeforeUnconfirmed(key) => {
-                self.dead_ranges = DeadRangeUse::Report;
+                self.mode = QueryMode::ReportDead;
                 if self.reverse {
                     self.range.1 = successor(&key);
                 } else {

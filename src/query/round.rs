@@ -11,7 +11,7 @@ use crate::failure::Ranking;
 use crate::layout::View;
 use crate::listing::ListingQuorum;
 use crate::message::client::{Got, RequestError};
-use crate::message::query::{DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, state_of};
+use crate::message::query::{QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, state_of};
 use crate::node::NodeId;
 use crate::register::{RecoveryState, Voters};
 use crate::ring::Ring;
@@ -31,6 +31,8 @@ pub struct QueryRound {
     replies: Vec<(NodeId, ReplicaQueried)>,
     /// Whether an owner that is up has refused, and so may have a record that no reply has.
     is_opposed: bool,
+    /// Whether an owner has refused because it has not stored the local indexes yet.
+    lacks_index: bool,
 }
 
 #[derive(Debug)]
@@ -100,6 +102,7 @@ impl QueryRound {
             in_flight: Vec::new(),
             replies: Vec::new(),
             is_opposed: false,
+            lacks_index: false,
         }
     }
 
@@ -144,6 +147,12 @@ impl QueryRound {
         self.disconnected(owner);
     }
 
+    /// Notes an owner that has not stored the local indexes yet. If the round fails, its error is `NotOrdered`.
+    pub fn lacks_index(&mut self, owner: NodeId) {
+        self.lacks_index = true;
+        self.refused(owner);
+    }
+
     pub fn disconnected(&mut self, owner: NodeId) {
         self.in_flight.retain(|asked| *asked != owner);
     }
@@ -172,6 +181,9 @@ impl QueryRound {
         }
         if !self.in_flight.is_empty() || !self.unasked.is_empty() {
             return None;
+        }
+        if self.lacks_index {
+            return Some(Err(RequestError::NotOrdered { name: self.bucket.name.clone() }));
         }
         counted.extend(self.nodes_with(RecoveryState::Unrecovered));
         if self.is_opposed || !self.quorum.is_met_by(&counted) {
@@ -226,7 +238,7 @@ impl QueryRound {
         };
         let tombstone = tombstone_in(&full.record);
         let state = state_of(&full.record, self.bucket.is_linearizable());
-        let skips = self.request.dead_ranges == Some(DeadRangeUse::Skip);
+        let skips = self.request.mode == Some(QueryMode::SkipDead);
         // Whether all replies have the same vote; the same record or none; and whether one has the record as confirmed.
         let (mut agree, mut have_no_other, mut is_confirmed) = (true, true, false);
         for ((_, reply), entry) in self.replies.iter().zip(entries) {

@@ -40,6 +40,11 @@ pub trait PortRules: Debug + Send + Sync {
         Ok(())
     }
 
+    /// The [entries](crate::store::LocalEntry) of a stored value of a table in the table's local indexes.
+    fn local_entries(&self, _table: &Bucket, _key: &[u8], _value: &[u8]) -> Vec<Bytes> {
+        Vec::new()
+    }
+
     /// When a stored value of a table expires, in milliseconds since 1970.
     fn expiry(&self, _table: &Bucket, _value: &[u8], _now: WallTime) -> Option<u64> {
         None

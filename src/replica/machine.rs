@@ -14,6 +14,7 @@ use super::hints::HintChange;
 use super::holds::Holds;
 use super::large_reads::LargeReads;
 use super::loads::{Loads, LoadsFull, Peeks};
+use super::local_indexes::LocalIndexes;
 use super::pipeline::{Change, Pipeline};
 use super::policy::{Decision, Policy};
 use super::reply::{RecordReply, ReplicaError};
@@ -128,6 +129,11 @@ impl<A: Clone> Replica<A> {
     pub fn enable_version_3(&mut self, key_log_records_min: u32) {
         self.pipeline.trees.log_keys_from(Some(key_log_records_min));
         self.pipeline.indexes_tombstones = true;
+    }
+
+    /// The caller updates the tables before each burst of commands.
+    pub fn local_indexes(&mut self) -> &mut LocalIndexes {
+        &mut self.pipeline.local_indexes
     }
 
     /// Sets the time of the last requested erasure: a merged record is stored without the replies from before it.
@@ -495,8 +501,18 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Decides a command on the `found` record, and carries out the decision. A corrupt record resets its slice clock.
+    /// Runs a command on the `found` record. Unlike the other indexes, a local index needs the whole replaced record.
+    #[inline]
     fn run(&mut self, command: &Command<A>, found: Found, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
+        if !self.pipeline.local_indexes.cover(&command.key) || command.is_read() {
+            return self.apply(command, found, entropy, effects);
+        }
+        self.apply(command, found.clone(), entropy, effects);
+        self.pipeline.index_locally(&command.key, found.record());
+    }
+
+    /// Decides a command on the `found` record, and carries out the decision. A corrupt record resets its slice clock.
+    fn apply(&mut self, command: &Command<A>, found: Found, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         if let Found::Record(record) = &found {
             self.large_reads.found(&command.key, record.len());
         }

@@ -27,6 +27,7 @@ mod hints;
 mod holds;
 mod large_reads;
 mod loads;
+mod local_indexes;
 mod logging;
 mod machine;
 mod merge;
@@ -45,6 +46,7 @@ pub use command::{
     Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms, Update,
     WriteResult,
 };
+pub use local_indexes::LocalIndexes;
 pub use machine::Replica;
 pub use queries::{DeadRangeCheck, OwnerQuery};
 pub use reply::Summary;

@@ -17,6 +17,7 @@ use super::command::{Action, Command, Effect, ReplicaReply};
 use super::dead_ranges::DeadRanges;
 use super::found::Found;
 use super::hints::{HintChange, HintWriter};
+use super::local_indexes::LocalIndexes;
 use super::overlay::Overlay;
 use super::reply::{ReplicaError, Summary};
 use crate::entropy::Entropy;
@@ -53,6 +54,7 @@ pub(super) struct Pipeline<A> {
     pub(super) feed: LogWriter,
     pub(super) dead: DeadRanges,
     pub(super) indexes_tombstones: bool,
+    pub(super) local_indexes: LocalIndexes,
     /// The last batch with a raised promise.
     promised_in: Option<Ticket>,
     open: Option<OpenBatch>,
@@ -96,6 +98,7 @@ impl<A: Clone> Pipeline<A> {
             feed: LogWriter::default(),
             dead: DeadRanges::default(),
             indexes_tombstones: false,
+            local_indexes: LocalIndexes::default(),
             promised_in: None,
             open: None,
             batches: BTreeMap::new(),

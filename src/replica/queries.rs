@@ -13,12 +13,12 @@ use crate::failpoints::{self, PlantedBug};
 use crate::gc::SliceClock;
 use crate::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::message::query::{
-    DEAD_RUN_MIN, DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
+    DEAD_RUN_MIN, QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
 };
 use crate::node::NodeId;
 use crate::register::{Ballot, RecoveryState};
 use crate::ring::Ring;
-use crate::store::{KeyRange, Range, RangeRead, SliceId, StoredKey, successor};
+use crate::store::{Family, KeyRange, LocalEntry, Range, RangeRead, SliceId, StoredKey, successor};
 use crate::version::{Origin, Record, RecordHeader};
 
 /// The state of a slice before a range read.
@@ -53,7 +53,17 @@ impl OwnerQuery {
         self.slice
     }
 
+    pub fn reads_a_local_index(&self) -> bool {
+        self.request.mode == Some(QueryMode::LocalIndex)
+    }
+
     pub fn range(&self, terms: &QueryTerms) -> Range {
+        if self.reads_a_local_index() {
+            let [from, until] =
+                [&self.request.from, &self.request.until].map(|key| LocalEntry::bound(self.request.bucket, key));
+            let range = Range::of_records(from, until, self.limit(), QUERY_PAGE_BYTES);
+            return Range { family: Family::Index, is_reversed: self.request.reverse, ..range };
+        }
         // The tombstones that are too few to be confirmed yet follow a dead range, and must not cost another round.
         let limit = self.limit() + if terms.skipped.is_empty() { 0 } else { DEAD_RUN_MIN };
         let (from, until) = self.stored.clone();
@@ -95,7 +105,7 @@ impl<A: Clone> Replica<A> {
     /// The slice's state before the range read; `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
         let recovery_state = self.recovery_state_for((ring, node), query)?;
-        let skips = query.request.dead_ranges == Some(DeadRangeUse::Skip);
+        let skips = query.request.mode == Some(QueryMode::SkipDead);
         let skipped = if skips { self.dead_ranges_of(query) } else { Vec::new() };
         Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()), skipped })
     }
@@ -130,11 +140,35 @@ impl<A: Clone> Replica<A> {
         if terms.origin.nonce() != self.origin().nonce() {
             return None;
         }
-        let (mut entries, mut values, mut is_whole) = (Vec::with_capacity(read.entries.len()), 0, read.whole);
+        let (entries, is_whole) =
+            if query.reads_a_local_index() { local_entries(read)? } else { self.record_entries(query, read)? };
+        // A range that is dead after the read has no tombstone that was written during the read.
+        let reports = query.request.mode == Some(QueryMode::ReportDead);
+        let mut dead = Vec::new();
+        for (from, until) in if reports { self.dead_ranges_of(query) } else { terms.skipped } {
+            dead.push((StoredKey::parse(from).ok()?.key(), StoredKey::parse(until).ok()?.key()));
+        }
+        Some(ReplicaQueried {
+            view: ring.layout().view(),
+            // A store that has recovered during the read may have lacked records.
+            recovery_state: if recovery_state == RecoveryState::Recovered {
+                terms.recovery_state
+            } else {
+                recovery_state
+            },
+            clock: terms.clock,
+            entries,
+            is_whole,
+            dead: (!dead.is_empty()).then_some(dead),
+        })
+    }
+
+    /// The entries of a reply for a read of records, and whether they end the range.
+    fn record_entries(&self, query: &OwnerQuery, read: RangeRead) -> Option<(Vec<QueryEntry>, bool)> {
+        let (mut entries, mut values) = (Vec::with_capacity(read.entries.len()), 0);
         for (key, record) in read.entries {
             if values == query.limit() {
-                is_whole = false;
-                break;
+                return Some((entries, false));
             }
             let key = StoredKey::parse(key).ok()?;
             let header = Record::check(&record).ok().and(RecordHeader::of(&record));
@@ -155,25 +189,7 @@ impl<A: Clone> Replica<A> {
             let record = if query.request.wants_values || is_tombstone { record } else { Bytes::new() };
             entries.push(QueryEntry { key: key.key(), state, record });
         }
-        // A range that is dead after the read has no tombstone that was written during the read.
-        let reports = query.request.dead_ranges == Some(DeadRangeUse::Report);
-        let mut dead = Vec::new();
-        for (from, until) in if reports { self.dead_ranges_of(query) } else { terms.skipped } {
-            dead.push((StoredKey::parse(from).ok()?.key(), StoredKey::parse(until).ok()?.key()));
-        }
-        Some(ReplicaQueried {
-            view: ring.layout().view(),
-            // A store that has recovered during the read may have lacked records.
-            recovery_state: if recovery_state == RecoveryState::Recovered {
-                terms.recovery_state
-            } else {
-                recovery_state
-            },
-            clock: terms.clock,
-            entries,
-            is_whole,
-            dead: (!dead.is_empty()).then_some(dead),
-        })
+        Some((entries, read.whole))
     }
 
     /// Begins to check which parts of a range are dead. The caller reads the check's range, and then calls
@@ -218,6 +234,16 @@ impl<A: Clone> Replica<A> {
         let others = read.entries.into_iter().filter(|(key, record)| !check.confirms(key, record));
         self.pipeline.dead.end_check(check.id, &until, &check.keys, others.map(|(key, _)| key).collect());
     }
+}
+
+/// The entries of a reply for a read of a local index, and whether they end the range. A removal counts as its entry.
+fn local_entries(read: RangeRead) -> Option<(Vec<QueryEntry>, bool)> {
+    let mut entries = Vec::with_capacity(read.entries.len());
+    for (stored, _) in &read.entries {
+        entries.push(QueryEntry { key: LocalEntry::parse(stored)?.entry, state: None, record: Bytes::new() });
+    }
+    entries.dedup();
+    Some((entries, read.whole))
 }
 
 /// The stored form of a key, or of a bound, of the same partition key as `known`.

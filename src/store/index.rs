@@ -6,6 +6,7 @@
 //!   2 u8 | first expiry u64 | stored key  → empty                               a record that expires, or is unresolved
 //!   3 u8 | …                                                                    the change log: `feed/block.rs`
 //!   4 u8 | partition u16 | keyspace u8 | bucket u32 | time u64 | key …  → the tombstone
+//!   5 u8 | …, 6 u8 | …                                                          local indexes: `local_entry.rs`
 //! ```
 //!
 //! An entry of a tombstone is only added with its record. The job `gc` removes the entry, whatever the record is by then.

@@ -14,6 +14,7 @@ mod dirty_slice;
 mod hint_key;
 mod identity;
 pub mod index;
+mod local_entry;
 mod range;
 mod stored_key;
 mod unfinished;
@@ -35,6 +36,7 @@ pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, OLDEST_STORE_FORMAT, STORE_FORMAT};
+pub use local_entry::{LocalEntry, LocalRemoval};
 pub use range::{KeyRange, Range, RangeRead, ReadPriority, Selected, Selection, successor};
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
@@ -138,6 +140,11 @@ pub trait ReplicaStore: Committer {
     /// Reads from memory, without ever waiting for the disk. A peek sees written batches, synced or not, but does not
     /// see batches that are still queued.
     fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError>;
+
+    /// Reads a short range as [`Self::peek`] reads a value. `None` if the range is long, or not in memory, or unreadable.
+    fn peek_range(&self, _range: &Range) -> Option<RangeRead> {
+        None
+    }
 
     /// Reads a value, from disk if necessary. The shard's sink gets the result as `Loaded`.
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes);

@@ -33,6 +33,7 @@ mod histories;
 mod last_writers;
 mod late_read_repair;
 mod late_requests;
+mod local_indexes;
 mod lone_replica;
 mod memory;
 mod merging;

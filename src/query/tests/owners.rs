@@ -13,7 +13,7 @@ use crate::layout::{Layout, LayoutMember, LayoutState};
 use crate::message::client::{Got, ItemAction, Queried, Query, RequestError, Sibling};
 use crate::message::hello::VERSION_OF_1_2;
 use crate::message::query::{
-    DEAD_RUN_MIN, DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
+    DEAD_RUN_MIN, QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
 };
 use crate::message::transaction::KeyAddress;
 use crate::node::NodeId;
@@ -144,8 +144,7 @@ impl Owners {
         let (mut entries, dead) = (Vec::new(), self.dead.get(&owner.0).cloned().unwrap_or_default());
         for (key, record) in self.stores[&owner.0].range(request.from.clone()..request.until.clone()) {
             let header = RecordHeader::of(record).unwrap();
-            if request.dead_ranges == Some(DeadRangeUse::Skip)
-                && dead.iter().any(|(from, until)| from <= key && key < until)
+            if request.mode == Some(QueryMode::SkipDead) && dead.iter().any(|(from, until)| from <= key && key < until)
             {
                 continue;
             }

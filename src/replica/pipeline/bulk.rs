@@ -41,6 +41,9 @@ impl<A: Clone> Pipeline<A> {
                     if self.indexes_tombstones {
                         TombstoneEntry::add(&mut open.batch, key, self.hints.now, record);
                     }
+                    if self.local_indexes.cover(key) {
+                        self.local_indexes.update(&mut open.batch, key, (None, Some(record)), self.hints.now);
+                    }
                     if self.feed.logs(key) {
                         self.feed.append(key, record, Arrival::Pulled(Record::feed_dot(record)), false);
                     }
@@ -61,6 +64,16 @@ impl<A: Clone> Pipeline<A> {
             }
         }
         lens
+    }
+
+    /// Adds the changes of the local indexes to the open batch, if that batch has replaced the record `before`.
+    pub(in crate::replica) fn index_locally(&mut self, key: &StoredKey, before: Option<&Bytes>) {
+        if let Some(OpenBatch { batch, ticket, .. }) = &mut self.open
+            && let Some(queued) = self.overlay.get(key)
+            && queued.ticket == *ticket
+        {
+            self.local_indexes.update(batch, key, (before, queued.record.as_ref()), self.hints.now);
+        }
     }
 
     /// Adds a key's index changes to the open batch. `expiry` is that of the old record; no `record` means a removal.

@@ -8,7 +8,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, Got, Queried, QueriedItem, Query, RequestError, Sibling,
 };
-use cartwheel::message::query::{DeadRangeUse, QueryEntry, ReplicaQueried, ReplicaQuery, TombstonesConfirm};
+use cartwheel::message::query::{QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm};
 use cartwheel::register::{RecoveryState, Stage};
 use cartwheel::version::{Dot, Origin};
 
@@ -71,7 +71,7 @@ fn of_nodes() -> Vec<Example> {
         reverse: false,
         limit: 1000,
         wants_values: true,
-        dead_ranges: None,
+        mode: None,
     };
     let mut clock = SliceClock::default();
     clock.cover(Dot { origin: Origin(7), counter: 9 });
@@ -93,8 +93,9 @@ fn of_nodes() -> Vec<Example> {
     vec![
         request("a whole partition key", query.clone()),
         reply::<ReplicaQuery>("a record, and a corrupt one", queried.clone()),
-        request("that skips", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Skip), ..query.clone() }),
-        request("that reports", ReplicaQuery { dead_ranges: Some(DeadRangeUse::Report), ..query }),
+        request("that skips", ReplicaQuery { mode: Some(QueryMode::SkipDead), ..query.clone() }),
+        request("that reports", ReplicaQuery { mode: Some(QueryMode::ReportDead), ..query.clone() }),
+        request("of a local index", ReplicaQuery { mode: Some(QueryMode::LocalIndex), ..query }),
         reply::<ReplicaQuery>("with a dead range", ReplicaQueried { dead: Some(dead), ..queried }),
         request("one tombstone", confirm),
         reply::<TombstonesConfirm>("done", ()),

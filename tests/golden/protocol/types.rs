@@ -17,8 +17,8 @@ use cartwheel::message::client::{
     AccessKey, BucketQuorums, KeyspaceDescription, KeyspaceOwners, LaggingIndexes, ReplicationChange,
 };
 use cartwheel::message::client::{
-    BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, MemberStatus,
-    MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest, SlowRequests,
+    BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, LargeKey,
+    MemberStatus, MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest, SlowRequests,
     SlowRequestsDescription, Survey, TlsStatus,
 };
 use cartwheel::message::client::{
@@ -152,7 +152,7 @@ fn others() -> Vec<(&'static str, Shape)> {
         SliceWritten
     ];
     shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
-    shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription]);
+    shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription, LargeKey]);
     shapes.extend(shapes![SlowRequests, SlowRequestsDescription, SlowRequest, RequestCosts]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
