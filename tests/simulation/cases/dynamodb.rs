@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use cartwheel::config::Config;
 use cartwheel::health::{Cause, Health, Observations};
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_simulation::history::START;
@@ -9,7 +10,7 @@ use cartwheel_simulation::{
     ClientResult, Cluster, DYNAMODB_PORT, Failure, Fault, Sdk, Simulation, links, millis, secs, table_definition,
 };
 use futures::TryStreamExt;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde_json::{Value, json};
 
 const TABLE: &str = "things";
@@ -239,6 +240,77 @@ pub fn moves_behind_a_page(seed: u64) -> Simulation {
         .at(secs(8), Fault::FixLatency(links(&[4], &[1, 2, 3]), millis(100)))
 }
 
+/// Node 2 misses the puts of some items, and only node 1 accepts their moves in the local index. A query of the nodes 1
+/// and 2 must find each item at its old or at its new index key, and agree with a later get at the nodes 2 and 3.
+pub fn unfinished_moves_in_a_local_index(seed: u64) -> Simulation {
+    let simulation = simulation(seed, "unfinished moves in a local index").configure(|config| {
+        serve_tables(config);
+        super::without_repair(config);
+    });
+    simulation.at_most(secs(200)).client("alice", move |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let names = Vec::from_iter((0..8).map(|number| number.to_string()));
+        let client = cluster.client_of([1], 4).await.unrecorded().clone();
+        cluster.sleep(secs(2)).await;
+        cluster.inject(cluster.now(), Fault::Cut(links(&[2], &[1, 3])));
+        cluster.sleep(secs(10)).await;
+        for name in &names {
+            put(&mut sdk, 1, &item(name, "old")).await?;
+        }
+        // Unless the job is paused, its gets settle the moves as soon as two nodes meet.
+        if seed % 2 == 1 {
+            client.change_jobs(JobKind::Index, JobChange::Pause).await?;
+        }
+        cluster.sleep(secs(2)).await;
+        cluster.inject(cluster.now(), Fault::Cut(links(&[1], &[3])));
+        cluster.sleep(millis(20)).await;
+        join_all(names.iter().map(async |name| put(&mut Sdk::new(&cluster), 1, &item(name, "new")).await)).await;
+        cluster.sleep(secs(30)).await;
+
+        cluster.inject(cluster.now(), Fault::Mend(links(&[1], &[2])));
+        cluster.sleep(secs(10)).await;
+        let mut pages = Vec::new();
+        for name in &names {
+            let mut call = sdk.prepare("Query", &local_query(name, "old"));
+            pages.push(sdk.attempt(2, &mut call).await?["Items"].take());
+        }
+        cluster.inject(cluster.now(), Fault::Cut(links(&[1], &[2])));
+        cluster.inject(cluster.now(), Fault::Mend(links(&[2], &[3])));
+        cluster.sleep(secs(10)).await;
+        for (name, page) in names.iter().zip(pages) {
+            let mut call = sdk.prepare("GetItem", &json!({"TableName": TABLE, "Key": key(name)}));
+            if sdk.attempt(2, &mut call).await?["Item"] == item(name, "old") {
+                expect("the page of an item that has never moved", &page, &json!([item(name, "old")]))?;
+            }
+        }
+        cluster.inject(cluster.now(), Fault::Mend(links(&[1], &[2, 3])));
+        cluster.sleep(secs(10)).await;
+        Ok(client.change_jobs(JobKind::Index, JobChange::Resume).await.map(drop)?)
+    })
+}
+
+/// The reply to a transaction precedes its Resolve, which is slow, so a query finds the item by the entry of its intent.
+pub fn intent_in_a_local_index(seed: u64) -> Simulation {
+    simulation(seed, "an intent in a local index")
+        .joining(1)
+        .client("alice", |cluster| async move {
+            let mut sdk = Sdk::new(&cluster);
+            cluster.until(secs(3)).await;
+            let mut definition = table_definition(TABLE);
+            // The entries of a global index would delay the reply.
+            definition["GlobalSecondaryIndexes"].take();
+            definition["AttributeDefinitions"].as_array_mut().ok_or("no attributes")?.remove(2);
+            sdk.call("CreateTable", &definition).await?;
+            cluster.until(secs(9)).await;
+            let put = json!({"TransactItems": [{"Put": {"TableName": TABLE, "Item": item("a", "new")}}]});
+            let (mut put, mut query) =
+                (sdk.prepare("TransactWriteItems", &put), sdk.prepare("Query", &local_query("a", "new")));
+            sdk.attempt(4, &mut put).await?;
+            expect("the page", &sdk.attempt(1, &mut query).await?["Items"], &json!([item("a", "new")]))
+        })
+        .at(secs(8), Fault::FixLatency(links(&[4], &[1, 2, 3]), millis(200)))
+}
+
 /// A transaction is sent again with its token, before and after a truncation.
 pub fn token_after_a_truncation(seed: u64) -> Simulation {
     simulation(seed, "a token after a truncation").client("alice", |cluster| async move {
@@ -343,10 +415,12 @@ async fn lagging(cluster: &Cluster, nodes: &[u64]) -> Result<Value, Box<dyn Erro
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {
-    Simulation::from_seed(seed).named(name).step(millis(8)).configure(|config| {
-        config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
-        config.ring.partitions = 4;
-    })
+    Simulation::from_seed(seed).named(name).step(millis(8)).configure(serve_tables)
+}
+
+fn serve_tables(config: &mut Config) {
+    config.listen.dynamodb = format!("0.0.0.0:{DYNAMODB_PORT}");
+    config.ring.partitions = 4;
 }
 
 async fn with_table(cluster: &Cluster) -> Result<Sdk<'_>, Failure> {
@@ -372,6 +446,11 @@ fn increment(name: &str) -> Value {
 fn query(colour: &str) -> Value {
     let (condition, values) = ("colour = :colour", json!({":colour": {"S": colour}}));
     json!({"TableName": TABLE, "IndexName": "by-colour", "KeyConditionExpression": condition, "ExpressionAttributeValues": values})
+}
+
+fn local_query(name: &str, grade: &str) -> Value {
+    let (condition, values) = ("pk = :pk AND grade = :grade", json!({":pk": {"S": name}, ":grade": {"S": grade}}));
+    json!({"TableName": TABLE, "IndexName": "by-grade", "KeyConditionExpression": condition, "ExpressionAttributeValues": values})
 }
 
 async fn put(sdk: &mut Sdk<'_>, node: u64, item: &Value) -> Result<Value, Failure> {

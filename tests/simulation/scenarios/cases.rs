@@ -257,6 +257,21 @@ fn a_repair_by_key_logs_removes_a_value_that_the_peers_have_purged() {
 }
 
 #[test]
+fn a_local_index_finds_an_item_whose_move_was_never_chosen() {
+    cases::dynamodb::unfinished_moves_in_a_local_index(1).run().assert_clean();
+}
+
+#[test]
+fn a_local_index_finds_an_item_whose_transaction_is_not_resolved_yet() {
+    cases::dynamodb::intent_in_a_local_index(1).run().assert_clean();
+}
+
+#[test]
+fn a_transaction_with_several_conflicts_commits_under_key_locks() {
+    cases::transactions::locks_after_conflicts(1).run().assert_clean();
+}
+
+#[test]
 fn a_query_skips_dead_ranges_with_any_node_down_and_finds_later_writes_in_them() {
     cases::dead_ranges::queue_behind_its_tombstones(1).run().assert_clean();
 }

@@ -3,6 +3,7 @@
 mod audit;
 mod commands;
 mod items;
+mod jobs;
 mod lists;
 mod pages;
 mod sdk;
@@ -25,10 +26,16 @@ const REST_MS_MAX_LEAST: u64 = 150;
 pub(super) async fn work(cluster: Cluster, load: &Workload, retry_policy: RetryPolicy) {
     let mut sdk = Sdk::unreliable(&cluster, retry_policy);
     let has_hot_item = retry_policy == RetryPolicy::Patient && Dice::new(cluster.seed, lists::HOT_KEY).one_in(4);
+    let has_jobs = Dice::new(cluster.seed, tables::JOBS).one_in(3);
     while cluster.now() < load.until {
-        let table = if sdk.dice.one_in(3) { tables::LISTS } else { tables::any_indexed(&mut sdk) };
+        let mut table = if sdk.dice.one_in(3) { tables::LISTS } else { tables::any_indexed(&mut sdk) };
+        if has_jobs && sdk.dice.one_in(12) {
+            table = tables::JOBS;
+        }
         if !tables::provide(&mut sdk, table).await {
             cluster.sleep(millis(200)).await;
+        } else if table == tables::JOBS {
+            jobs::run_queue(&mut sdk).await;
         } else if table == tables::LISTS && has_hot_item && sdk.dice.one_in(3) {
             lists::step_on_hot_item(&cluster).await;
         } else if table == tables::LISTS {

@@ -19,6 +19,9 @@ pub(super) const DRAFTS: &str = "drafts";
 /// The table of lists, without indexes.
 pub(super) const LISTS: &str = "lists";
 
+/// The table with indexes through which jobs pass, in one run of three.
+pub(super) const JOBS: &str = "jobs";
+
 pub(super) const PARTITION_KEYS: [&str; 2] = ["p", "p/q"];
 const SORT_KEYS: [&str; 3] = ["a", "ab", "b"];
 
@@ -30,7 +33,7 @@ pub(super) type IndexDefinition = (&'static str, &'static [&'static str]);
 
 pub(super) const BY_COLOUR: IndexDefinition = ("by-colour", &["colour", "grade"]);
 pub(super) const BY_SHAPE: IndexDefinition = ("by-shape", &["shape"]);
-const BY_GRADE: IndexDefinition = ("by-grade", &["pk", "grade"]);
+pub(super) const BY_GRADE: IndexDefinition = ("by-grade", &["pk", "grade"]);
 
 /// The request `CreateTable` for a table with the key (`pk`, `sk`), the global index `by-colour` on (`colour`,
 /// `grade`), and the local index `by-grade`. All these attributes are strings.
