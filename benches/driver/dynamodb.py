@@ -44,7 +44,10 @@ class AccessKey:
 
 
 def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()) -> dict[str, Any]:
-    """The parameters of CreateTable. A key names one or two strings; `index_key` is that of the global index INDEX."""
+    """The parameters of CreateTable. A key names one or two strings; `index_key` is that of the index INDEX.
+
+    The index is local if it has the table's partition key.
+    """
 
     def schema(names: tuple[str, ...]) -> list[dict[str, str]]:
         return [{"AttributeName": name, "KeyType": kind} for name, kind in zip(names, ("HASH", "RANGE"), strict=False)]
@@ -57,7 +60,7 @@ def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()
     }
     if index_key:
         index = {"IndexName": INDEX, "KeySchema": schema(index_key), "Projection": {"ProjectionType": "ALL"}}
-        parameters["GlobalSecondaryIndexes"] = [index]
+        parameters["LocalSecondaryIndexes" if index_key[0] == key[0] else "GlobalSecondaryIndexes"] = [index]
     return parameters
 
 
