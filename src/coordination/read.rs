@@ -144,6 +144,8 @@ impl Read {
                 step.note(place, || ExplainStep::Hedged);
             }
         }
+        // The hedge may precede the local reply, after which the read would have turned to fallbacks.
+        self.ask_fallbacks(self.tracker.lost().and(step.common.away), Places::default(), step);
         self.settle(step);
     }
 

@@ -16,8 +16,11 @@ async fn read_and_write(cluster: Cluster) -> ClientResult {
     let cart = carts.get("cart").notfound_ok().await?;
     assert!(cart.is_absent() && cart.from_fallbacks);
     client.bucket().put("cart", "milk").await?;
-    let cart = carts.get("cart").await?;
-    assert!(cart.value().ok().flatten().is_some() && cart.from_fallbacks);
+    // Some of these reads are hedged before the coordinator has read its own record.
+    for _ in 0..20 {
+        let cart = carts.get("cart").await?;
+        assert!(cart.value().ok().flatten().is_some() && cart.from_fallbacks);
+    }
     Ok(())
 }
 
