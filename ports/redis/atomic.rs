@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::limits::TRANSACTION_BYTES_MAX;
 use cartwheel::message::client::{BucketKey, GetSnapshot, PlannedUpdate, RequestError, Transact, TransactItem};
 use cartwheel::message::{Access, Message};
+use cartwheel::retries::{Idempotency, RetryOverride, RetryRule};
 use cartwheel::time::Moment;
-use cartwheel::version::RequestId;
 use cartwheel_actors::runtime::retry;
-use cartwheel_redis::group_commit::{GroupCommit, KeyState, Origin, Report, Step, StepOutcome};
+use cartwheel_redis::group_commit::{GroupCommit, Origin, Report, Step, StepOutcome};
 use cartwheel_redis::{
     Admission, Batch, Committed, Ending, Failure, Keys, Member, NotCommitted, Watched, errors, retries,
 };
@@ -104,15 +105,15 @@ impl Database<'_> {
     async fn take_step(&self, step: Step) -> Option<StepOutcome> {
         Some(match step {
             Step::Run { batch, keys, admission } => self.run_member(batch, keys, admission).await,
-            Step::Read(keys) => StepOutcome::Read(self.read(keys, None).await),
+            Step::Read(keys) => self.read(keys, None).await,
             Step::Lock { keys, has_lost_a_race, last_try_ms } => {
                 let update = PlannedUpdate { request: self.gateway.request_id(), has_lost_a_race, last_try_ms };
-                StepOutcome::Read(self.read(keys, Some(update)).await)
+                self.read(keys, Some(update)).await
             }
             Step::Commit { items, request } => {
                 let _held = self.caller.account().hold(items.iter().map(TransactItem::bytes).sum());
                 let transact = Transact { items, request: request.unwrap_or_else(|| self.gateway.request_id()) };
-                StepOutcome::Commit(self.ask(&transact, Access::Write).await.map(drop))
+                StepOutcome::Commit(self.ask(&transact, |error| retries::rule(Access::Write, error)).await.map(drop))
             }
             Step::Unlock(transact) => {
                 let _ = self.gateway.ask(self.caller, &transact, self.remaining_ms()).await;
@@ -137,25 +138,41 @@ impl Database<'_> {
         StepOutcome::Run(outcome, admission)
     }
 
-    /// Reads the keys at one instant. Also returns the request id of the locks, if an `update` has locked the keys.
-    async fn read(
-        &self,
-        keys: Vec<Bytes>,
-        update: Option<PlannedUpdate>,
-    ) -> Result<(Vec<KeyState>, Option<RequestId>), RequestError> {
+    /// Reads the keys at one instant. The outcome has the request id of the locks, if an `update` has locked the keys.
+    async fn read(&self, keys: Vec<Bytes>, update: Option<PlannedUpdate>) -> StepOutcome {
         if !self.exists {
-            return Ok((keys.into_iter().map(|key| (key, None, 0)).collect(), None));
+            return StepOutcome::Read(Ok((keys.into_iter().map(|key| (key, None, 0)).collect(), None)));
         }
+        // The known lengths are only upper bounds, so they can't decide that commands are too large to be atomic.
+        let large_len = |key: &Bytes| self.gateway.large_len(self.bucket.redis_database.unwrap_or(0), key);
+        let lacks_memory = |error: &RequestError| {
+            matches!(error, RequestError::Overloaded { .. })
+                && keys.iter().map(large_len).sum::<usize>() > TRANSACTION_BYTES_MAX
+        };
+        let rule = |error: &RequestError| {
+            if lacks_memory(error) && !self.caller.account().has_room(2 * TRANSACTION_BYTES_MAX) {
+                return (Idempotency::Idempotent, RetryOverride::NeverRetry);
+            }
+            retries::rule(Access::Read, error)
+        };
         let named = keys.iter().map(|key| BucketKey { bucket: self.bucket.name.clone(), key: key.clone() });
-        let read = self.ask(&GetSnapshot { keys: named.collect(), update }, Access::Read).await?;
+        let read = match self.ask(&GetSnapshot { keys: named.collect(), update }, rule).await {
+            Ok(read) => read,
+            Err(error) if lacks_memory(&error) => return StepOutcome::OverShare,
+            Err(error) => return StepOutcome::Read(Err(error)),
+        };
         let lock = if read.is_reserved { update.map(|update| update.request) } else { None };
         let states =
             keys.into_iter().zip(read.items).map(|(key, mut got)| (key, got.values.pop(), got.version.unwrap_or(0)));
-        Ok((states.collect(), lock))
+        StepOutcome::Read(Ok((states.collect(), lock)))
     }
 
-    async fn ask<M: Message>(&self, request: &M, access: Access) -> Result<M::Reply, RequestError> {
+    async fn ask<M: Message>(
+        &self,
+        request: &M,
+        rule: impl Fn(&RequestError) -> RetryRule,
+    ) -> Result<M::Reply, RequestError> {
         let send = async || self.gateway.ask(self.caller, request, self.remaining_ms()).await;
-        retry(retries::policy(self.remaining()), |error| retries::rule(access, error), send).await
+        retry(retries::policy(self.remaining()), rule, send).await
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use cartwheel::admission::Protocol;
 use cartwheel::limits::{HALF_FRAME_TIMEOUT, SESSION_ANSWER_BYTES_MAX};
 use cartwheel_actors::runtime::tls::Accepted;
@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use crate::parser::Parser;
 use crate::session::Session;
 use crate::shared::Shared;
+use cartwheel_redis::Failure;
 use cartwheel_redis::errors::OVER_SHARE;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,6 +74,7 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
         input: BytesMut::new(),
         peak_input_len: 0,
         parser: Parser::default(),
+        postponed: None,
     };
     if connection.run(&slot.state).await.is_ok() {
         let _ = timeout(HANDSHAKE_TIMEOUT, connection.close()).await;
@@ -86,6 +88,8 @@ struct Connection<'a> {
     input: BytesMut,
     peak_input_len: usize,
     parser: Parser,
+    /// The command, or the protocol error, with which the next batch begins.
+    postponed: Option<Result<Vec<Bytes>, Failure>>,
 }
 
 impl Connection<'_> {
@@ -133,7 +137,8 @@ impl Connection<'_> {
     /// Charges the connection's buffers to its client, and closes a connection that can't get below its limit. Returns
     /// false while the client must read its replies before further commands run.
     async fn check_memory(&mut self) -> bool {
-        let unfinished = self.input.len() + self.parser.held();
+        let postponed: usize = self.postponed.iter().flatten().flatten().map(Bytes::len).sum();
+        let unfinished = self.input.len() + self.parser.held() + postponed;
         let unread = self.session.output.len();
         let is_over = !self.session.count_memory(unfinished + unread);
         if !self.session.is_logged_in() && unfinished + unread > ANONYMOUS_BYTES_MAX {
@@ -141,7 +146,8 @@ impl Connection<'_> {
         } else if is_over && unread == 0 {
             self.session.close_with(OVER_SHARE.into()).await;
         }
-        !is_over && unread < SESSION_ANSWER_BYTES_MAX
+        let needs_room = unread > SMALL_OUTPUT_LEN && self.session.has_leftover() && !self.session.has_room_to_read();
+        !is_over && !needs_room && unread < SESSION_ANSWER_BYTES_MAX
     }
 
     /// Writes replies and, if `may_execute`, reads input and notifications. `has_backlog` says that the input may still
@@ -183,23 +189,18 @@ impl Connection<'_> {
         Pin::new(&mut self.stream).poll_flush(task)
     }
 
-    /// Parses and runs one batch. Returns true if the batch was cut short, so that the input may hold further commands.
+    /// Runs one batch. Returns true if there may be further commands, in the session or in the input.
     async fn execute(&mut self) -> bool {
         self.peak_input_len = self.peak_input_len.max(self.input.len());
-        let unread = self.session.output.len();
-        let mut room = BATCH_MAX;
+        let mut has_backlog = true;
         self.session.begin_batch();
-        while room > 0 && !self.session.is_closing {
-            match self.parser.next(&mut self.input) {
-                Ok(Some(words)) => self.session.accept(words).await,
-                Ok(None) => break,
-                Err(failure) => self.session.close_with(failure).await,
-            }
-            // New output means that a command such as `KEYS` has run at once. That command may have used up the batch's
-            // time or much memory, so the batch ends.
-            room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
+        if self.session.has_leftover() {
+            Box::pin(self.session.run_leftover()).await;
+        } else {
+            let is_cut_short = self.parse_batch().await;
+            self.session.run_batch().await;
+            has_backlog = is_cut_short || self.session.has_leftover();
         }
-        self.session.flush().await;
         self.session.end_batch();
         shrink_input(&mut self.input, &mut self.peak_input_len);
         if self.session.has_notifications() {
@@ -207,6 +208,29 @@ impl Connection<'_> {
             tokio::task::yield_now().await;
         }
         tokio::task::coop::consume_budget().await;
+        has_backlog
+    }
+
+    /// Gives the session the commands of one batch. Returns true if the input may hold further commands.
+    async fn parse_batch(&mut self) -> bool {
+        let unread = self.session.output.len();
+        let mut room = BATCH_MAX;
+        while room > 0 && !self.session.is_closing {
+            let Some(parsed) = self.postponed.take().or_else(|| self.parser.next(&mut self.input).transpose()) else {
+                break;
+            };
+            if self.session.must_postpone(&parsed).await {
+                self.postponed = Some(parsed);
+                return true;
+            }
+            match parsed {
+                Ok(words) => self.session.accept(words).await,
+                Err(failure) => self.session.close_with(failure).await,
+            }
+            // New output means that a command such as `KEYS` has run at once. That command may have used up the batch's
+            // time or much memory, so the batch ends.
+            room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
+        }
         room == 0
     }
 

@@ -49,12 +49,18 @@ impl SnapshotRead {
         gets
     }
 
-    /// Takes the replies of a round that has lasted from `began` to `now`. Fails if the values are too large.
-    pub fn compare(&mut self, round: Vec<Got>, began: Moment, now: Moment) -> Result<Compared, RequestError> {
+    /// Fails if the values of a round, or of a part of it, are too large.
+    pub fn check_len(round: &[Got]) -> Result<(), RequestError> {
         let len: usize = round.iter().flat_map(|got| &got.values).map(|sibling| sibling.value.len()).sum();
         if len > TRANSACTION_BYTES_MAX {
             return Err(RequestError::AnswerTooLarge { len: len as u64, limit: TRANSACTION_BYTES_MAX as u64 });
         }
+        Ok(())
+    }
+
+    /// Takes the replies of a round that has lasted from `began` to `now`. Fails if the values are too large.
+    pub fn compare(&mut self, round: Vec<Got>, began: Moment, now: Moment) -> Result<Compared, RequestError> {
+        Self::check_len(&round)?;
         self.rounds += 1;
         let mut is_stable = round.len() == 1 || failpoints::is_planted(PlantedBug::ReadASnapshotOnce);
         if let Some((last_began, last)) = &self.last {

@@ -2,6 +2,7 @@
 
 import json
 import re
+import secrets
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
@@ -103,6 +104,16 @@ def test_exec_notices_a_change_of_any_watched_key(connect):
     assert client.pipeline("WATCH seen:a seen:b", "MULTI", "SET seen:c 1", "EXEC")[-1] == ["OK"]
 
 
+@pytest.mark.parametrize("reads", [["MGET brief other"], ["MGET other more", "GET brief", "MGET other more"]])
+def test_exec_aborts_if_a_snapshot_has_shown_a_watched_key_that_is_missing_again(connect, reads):
+    client, other = connect(), connect(2)
+    assert client.pipeline("WATCH brief", *reads, "MULTI", "SET after 1", "EXEC")[-1] == ["OK"]
+    assert client("WATCH brief") == "OK" and other("SET brief 1") == "OK"
+    assert "b'1'" in str(client.pipeline(*reads))
+    assert other("DEL brief") == 1
+    assert client.pipeline("MULTI", "SET after 1", "EXEC")[-1] == "*-1"
+
+
 def test_a_failed_watch_aborts_its_own_transaction_and_not_the_next_one_of_its_pool(cluster):
     with redis.Redis(port=port_of(cluster), max_connections=1) as pool:
         with pytest.raises(redis.RedisError, match="at most the 1000 keys"), pool.pipeline() as failing:
@@ -189,6 +200,23 @@ def test_pipelined_transactions_share_a_commit_in_their_order_and_fail_alone(tmp
         assert [replies[3], *replies[7:]] == [[-1, 1], [-2, 2], 0, "OK", [b"-2", NIL], b"2", [NIL, b"2"]]
         first, long, last = client.pipeline("MSET d 1 e 1", ["MSET", "k" * 70_000, 1, "d", 2], "DEL d e f")
         assert (first, long.code, last) == ("OK", "ERR", 2)
+
+
+@pytest.mark.parametrize("next_command", ["PING", "INFO server", "SELECT 0", "MGET turn:a turn:b", "WATCH turn:a"])
+def test_transactions_that_run_alone_keep_their_order_with_the_commands_after_them(connect, next_command):
+    client, count = connect(), ["MULTI", "INCR turn:a", "INCR turn:b", "EXEC"]
+    failing = ["MSET", "k" * 17_000, 1, "turn:a", 0]
+    replies = client.pipeline("DEL turn:a turn:b", failing, *count * 3, "INCR turn:a", next_command, "GET turn:a")
+    assert replies[1].code == "ERR" and replies[5:14:4] == [[1, 1], [2, 2], [3, 3]]
+    assert (replies[14], replies[16]) == (4, b"4") and not isinstance(replies[15], Error)
+
+
+def test_before_cluster_version_3_a_new_database_takes_an_mset_beyond_a_transaction(tmp_path):
+    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
+    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
+    with Target(tmp_path, settings={"ring.partitions": 16}) as node:
+        assert node.redis()(["MSET", *pairs("wide", 101)]) == "OK"
+        assert node.metric("redis_non_atomic_commands_total") == 1
 
 
 def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):

@@ -1,6 +1,7 @@
 """No client takes the memory of a node, or the share of another client."""
 
 import sys
+import time
 
 import pytest
 
@@ -42,10 +43,25 @@ def test_mgets_of_large_values_are_read_in_pieces(node, redis):
     for reader in readers:
         reader.send([["MGET", *keys]])
     for reader in readers:
-        reader.read()
+        reply = reader.read()
+        values = reply if isinstance(reply, list) else [reply]
+        assert all(isinstance(value, bytes) or value.code == "OOM" for value in values)
     # The allocator keeps freed memory for a while.
     assert node.peak_memory() - before < 2 * LIMIT
     assert len(redis("GET k0")) == 4_000_000
+
+
+def test_pipelined_transactions_that_share_no_commit_wait_for_their_client(node, redis):
+    for key in "ab":
+        assert redis(["SADD", key, key.encode() * 1_000_000]) == 1
+    failing, transaction = ["MSET", "k" * 17_000, 1, "n", 0], ["MULTI", "SUNION a b", "INCR n", "EXEC"]
+    other = node.redis()
+    redis.send([failing, *transaction * 60, "SELECT 0"])
+    # Longer than the time limit of a batch.
+    time.sleep(5)
+    assert int(other("GET n")) < 30
+    assert redis.read().code == "ERR"
+    assert [[redis.read() for _ in transaction][-1][1] for _ in range(60)] == list(range(1, 61))
 
 
 def test_a_watch_reads_few_more_values_than_its_batch_holds(node, redis):

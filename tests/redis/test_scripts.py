@@ -199,7 +199,7 @@ def test_a_worker_that_does_not_stop_at_the_time_limit_is_replaced(cluster, conn
 
 def test_a_script_on_too_many_keys_writes_nothing(connect):
     client, script = connect(), "for i = 1, ARGV[1] do redis.call('incr', 'many:' .. i) end return 1"
-    assert client(["EVAL", script, 0, 101]).code == "CROSSSLOT"
+    assert client(["EVAL", script, 0, 1001]).code == "CROSSSLOT"
     assert client.pipeline("GET many:1", ["EVAL", script, 0, 100], "MGET many:1 many:100") == [NIL, 1, [b"1", b"1"]]
 
 

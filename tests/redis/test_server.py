@@ -87,7 +87,7 @@ def test_users_take_turns_with_their_long_scripts(strict_node, dial, tls):
 
 def test_a_setting_refuses_writes_to_several_keys_that_are_not_atomic(strict_node, dial, tls):
     tls.load_cert_chain(strict_node.directory / "admin/client.crt", strict_node.directory / "admin/client.key")
-    client, keys = dial(port_of(strict_node), tls), ["a", "b", *range(99)]
+    client, keys = dial(port_of(strict_node), tls), ["a", "b", *range(999)]
     assert codes(client, "MSET a 1 b 1", ["DEL", *keys]) == ["OK", "CROSSSLOT"]
     assert codes(client, "MULTI", *(["SET", key, 3] for key in keys), "EXEC")[-1] == "EXECABORT"
     assert client("MGET a b 0") == [b"1", b"1", NIL]

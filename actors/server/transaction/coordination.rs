@@ -9,10 +9,10 @@ use bytes::Bytes;
 use cartwheel::auth::Principal;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::entropy::Entropy;
-use cartwheel::limits::TRANSACTION_KEYS_IN_FLIGHT_MAX;
+use cartwheel::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_IN_FLIGHT_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    Get, GetSnapshot, GotSnapshot, ItemFailure, PlannedUpdate, Put, RequestError, Sibling, Transact, TransactItem,
+    Get, GetSnapshot, Got, GotSnapshot, ItemFailure, PlannedUpdate, Put, RequestError, Sibling, Transact, TransactItem,
     Transacted,
 };
 use cartwheel::message::transaction::{AttemptId, AttemptProbe, IntentOwner, KeyAddress};
@@ -20,6 +20,7 @@ use cartwheel::node::ClusterId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use cartwheel::transaction::{self, Committed, Compared, ContendedKeys, Plan, SnapshotRead, Transaction};
+use cartwheel::usage::{ExpectedLen, Pieces};
 use cartwheel::version::{ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -62,7 +63,8 @@ struct Admitted {
     principal: Principal,
     deadline: Moment,
     held: Arc<Reservation>,
-    _credits: OwnedSemaphorePermit,
+    /// Shared with the key locks of a snapshot read: requests that waited for more credits could block each other.
+    credits: Arc<OwnedSemaphorePermit>,
 }
 
 /// Shows the current attempt of a task to probes, until the task ends.
@@ -205,8 +207,7 @@ impl Transactions {
     async fn lock_keys(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
         let owner = self.new_owner(admitted, update.request)?;
         let time = transaction::KeyLocks::time(update.last_try_ms);
-        let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
-        let credits = credits.map_err(|_| RequestError::overloaded())?;
+        let credits = Arc::clone(&admitted.credits);
         let (steps, deadline, attempt) = (Arc::clone(&self.steps), admitted.deadline, owner.attempt.number);
         let locks = transaction::KeyLocks::new(&admitted.plan, owner);
         let (sender, reply) = oneshot::channel();
@@ -225,11 +226,7 @@ impl Transactions {
         let (shards, mut read) = (&self.steps.shards, SnapshotRead::new(self.attempt_age_max));
         loop {
             let began = shards.clock.now();
-            let gets = SnapshotRead::gets(&admitted.plan).into_iter().map(KeyRequest::Get).collect();
-            let mut round = Vec::with_capacity(admitted.plan.items.len());
-            for reply in shards.ask_all(gets, admitted.deadline, Some(&admitted.held)).await {
-                round.push(reply?.into_got().map_err(RequestError::bad_reply)?);
-            }
+            let round = self.read_round(admitted).await?;
             // The gets name their buckets, and a truncation between two of them would go unnoticed.
             for planned in &admitted.plan.items {
                 shards.ring.read().check_not_deleted(&planned.bucket)?;
@@ -240,6 +237,28 @@ impl Transactions {
                 Compared::TakeIntents => return Ok(None),
             }
         }
+    }
+
+    /// Gets all keys. Large values are read in pieces, so that a snapshot that is too large fails before it has them all.
+    async fn read_round(&self, Admitted { plan, deadline, held, .. }: &Admitted) -> Result<Vec<Got>, RequestError> {
+        let (shards, mut round) = (&self.steps.shards, Vec::with_capacity(plan.items.len()));
+        let mut gets = SnapshotRead::gets(plan).into_iter().map(KeyRequest::Get);
+        while round.len() < plan.items.len() {
+            let lens = plan.items[round.len()..].iter().map(|planned| {
+                ExpectedLen::Large(shards.large_records.len_of(planned.bucket.id, &planned.item.key).unwrap_or(0))
+            });
+            let piece = Pieces::default().next(lens, TRANSACTION_BYTES_MAX);
+            let mut outcome = Ok(());
+            for reply in shards.ask_all(gets.by_ref().take(piece.keys).collect(), *deadline, Some(held)).await {
+                match reply {
+                    Ok(reply) => round.push(reply.into_got().map_err(RequestError::bad_reply)?),
+                    Err(error) => outcome = outcome.and(Err(error)),
+                }
+            }
+            // The length comes first: a retry can't cure it, and it may be why a get has found no memory.
+            SnapshotRead::check_len(&round).and(outcome)?;
+        }
+        Ok(round)
     }
 
     async fn admit(&self, items: Vec<TransactItem>, envelope: Envelope) -> Result<Admitted, RequestError> {
@@ -260,10 +279,9 @@ impl Transactions {
         let ring = shards.unknown.buckets.ring_with(knows_all).await?;
         let bytes = items.iter().map(TransactItem::bytes).sum();
         let plan = Plan::new(&ring, items)?;
-        let credits = Arc::clone(&self.credits).try_acquire_many_owned(plan.items.len() as u32 + 1);
-        let credits = credits.map_err(|_| RequestError::overloaded())?;
         // The task keeps the items after its client has left.
         let held = Arc::new(envelope.account.unwrap_or_default().hold(bytes));
+        let credits = Arc::new(take_credits(&self.credits, plan.items.len() + 1, envelope.wait / 4).await?);
         let mut tokens = BTreeMap::new();
         for planned in &plan.items {
             tokens.entry(planned.bucket.id).or_insert((&planned.bucket, 0)).1 += 1;
@@ -271,7 +289,7 @@ impl Transactions {
         for (bucket, count) in tokens.into_values() {
             shards.meter.take_tokens(bucket, count, shards.clock.now())?;
         }
-        Ok(Admitted { plan, principal, deadline, held, _credits: credits })
+        Ok(Admitted { plan, principal, deadline, held, credits })
     }
 
     /// Runs a transaction in a task that outlives the request, since intents must be resolved whatever its client does.
@@ -286,7 +304,7 @@ impl Transactions {
             Ok(owner) => owner,
             Err(error) => return error.into(),
         };
-        let Admitted { plan, deadline, held, _credits: credits, .. } = admitted;
+        let Admitted { plan, deadline, held, credits, .. } = admitted;
         let transaction = new(plan, record, attempt);
         let steps = Arc::clone(&self.steps);
         let (sender, reply) = oneshot::channel();
@@ -304,6 +322,18 @@ impl Transactions {
         let number = admitted.plan.attempt_number(self.cluster, &record, self.entropy.lock().next_u64() as u32);
         let attempt = AttemptId { coordinator: self.steps.shards.node, number };
         Ok(IntentOwner { record, attempt })
+    }
+}
+
+/// Waits for credits in the order of arrival, so that narrow transactions can't starve a wide one.
+async fn take_credits(
+    credits: &Arc<Semaphore>,
+    count: usize,
+    wait: Duration,
+) -> Result<OwnedSemaphorePermit, RequestError> {
+    match tokio::time::timeout(wait, Arc::clone(credits).acquire_many_owned(count as u32)).await {
+        Ok(Ok(taken)) => Ok(taken),
+        _ => Err(RequestError::overloaded()),
     }
 }
 
@@ -336,16 +366,23 @@ async fn run(
     steps.counters.lock().restarts += transaction.restarts();
     drop(shown_locks);
     let (releases, deadline) = (transaction.lock_releases(), steps.shards.clock.now().after(CLEANUP_TIME));
-    if !releases.is_empty() {
-        // A resolver removes the key locks that remain.
-        steps.send(&releases, deadline, None).await;
-    }
-    if let Some(resolution) = transaction.into_resolution() {
-        shown.note_progress();
-        if let Err(error) = steps.resolve(resolution, deadline, || shown.note_progress()).await {
-            tracing::debug!(%error, "a transaction has left intents for others to resolve");
+    let release = async {
+        if !releases.is_empty() {
+            // A resolver removes the key locks that remain.
+            steps.send(&releases, deadline, None).await;
         }
-    }
+    };
+    let resolve = async {
+        if let Some(resolution) = transaction.into_resolution() {
+            shown.note_progress();
+            if let Err(error) = steps.resolve(resolution, deadline, || shown.note_progress()).await {
+                tracing::debug!(%error, "a transaction has left intents for others to resolve");
+            }
+        }
+    };
+    // A key without a quorum must not use up the time of the others. Any order is safe: the key locks have an attempt of
+    // their own, and a `Resolve` removes only an intent of its attempt.
+    futures::future::join(release, resolve).await;
 }
 
 /// Takes the key locks, and releases them once the snapshot was read and the client has had its time.
@@ -376,4 +413,25 @@ async fn hold(
     drop(shown);
     // A resolver removes the key locks that remain.
     steps.send(&locks.releases(), steps.shards.clock.now().after(CLEANUP_TIME), None).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join3;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_narrow_transaction_takes_no_credits_while_a_wide_one_waits_for_them() {
+        let (credits, second) = (Arc::new(Semaphore::new(10)), Duration::from_secs(1));
+        let running = take_credits(&credits, 5, second).await.unwrap();
+        let end = async {
+            tokio::time::sleep(2 * second).await;
+            drop(running);
+        };
+        let (wide, narrow, ()) =
+            join3(take_credits(&credits, 10, 3 * second), take_credits(&credits, 1, second), end).await;
+        assert!(wide.is_ok());
+        assert_eq!(narrow.unwrap_err(), RequestError::overloaded());
+    }
 }

@@ -75,7 +75,7 @@ def test_a_failure_names_its_item_and_changes_nothing(
 
 def test_invalid_transactions_are_refused(cartwheel: Client, exact: Bucket[bytes]) -> None:
     item = exact.item("k")
-    for actions in ([], [item.check()] * 2, [exact.item(str(n)).check() for n in range(101)]):
+    for actions in ([], [item.check()] * 2, [exact.item(str(n)).check() for n in range(1001)]):
         with pytest.raises(cw.BadTransaction):
             cartwheel.transact(actions)
     with pytest.raises(cw.NotLinearizable):

@@ -76,6 +76,8 @@ pub enum StepOutcome {
     Run(Result<(Keys, Vec<Reply>), Failure>, Admission),
     /// The states of the keys, and the request id under which they are locked.
     Read(Result<(Vec<KeyState>, Option<RequestId>), RequestError>),
+    /// The client's share of memory has had no room for the values of a read.
+    OverShare,
     Commit(Result<(), RequestError>),
     Unlock,
 }
@@ -212,6 +214,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
             }
             (_, StepOutcome::Read(Err(RequestError::AnswerTooLarge { len, .. }))) => self.end(Err(too_many_bytes(len))),
             (_, StepOutcome::Read(Err(error))) => self.end(Err(errors::of_read(error).into())),
+            (_, StepOutcome::OverShare) => self.end(Err(Failure::from(errors::OVER_SHARE).into())),
             (Phase::Committing(commit), StepOutcome::Commit(outcome)) => self.after_commit(commit, outcome),
             (Phase::Ending(outcome), StepOutcome::Unlock) => self.end(outcome),
             // Only a fault of the driver leads here, and a commit may have been sent.
@@ -488,9 +491,13 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
             self.queue.defer(members);
             return Step::Done;
         }
+        let read: Arc<[_]> = self.snapshot.keys.iter().map(|(key, _, version)| (key.clone(), *version)).collect();
         for Member { replies, used, connection, .. } in members {
             let ending = match &outcome {
-                Ok(written) => Ending::Committed(Committed { replies, used, written: Arc::clone(written) }),
+                Ok(written) => {
+                    let (read, written) = (Arc::clone(&read), Arc::clone(written));
+                    Ending::Committed(Committed { replies, used, read, written })
+                }
                 Err(_) if may_be_anothers_fault => Ending::RunAlone,
                 Err(error) => Ending::NotCommitted(error.clone()),
             };

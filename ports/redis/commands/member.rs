@@ -48,6 +48,8 @@ pub struct Committed {
     pub replies: Vec<Reply>,
     /// The keys that the commands have used.
     pub used: Vec<Bytes>,
+    /// The keys of the snapshot with their versions, also for other transactions.
+    pub read: Arc<[(Bytes, u64)]>,
     /// The keys that the commit has written, also for other transactions.
     pub written: Arc<[Bytes]>,
 }

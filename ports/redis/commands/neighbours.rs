@@ -6,6 +6,9 @@ use crate::reply::Reply;
 /// A transaction takes three syncs in series and a read, so fewer commands on one key each are faster alone.
 const SINGLE_KEY_COMMANDS_MIN: usize = 4;
 
+/// The most keys of reads that share a snapshot. One busy key makes a snapshot take a synced intent on each of its keys.
+const READ_KEYS_MAX: usize = 32;
+
 /// One command that is atomic across keys, or the commands of an `EXEC`.
 #[derive(Debug)]
 pub struct Neighbour {
@@ -46,6 +49,7 @@ impl Neighbours {
             return before.calls.is_empty();
         };
         let joins_in_between = before.calls.is_empty() || !before.writes() && !batch.writes();
+        let keys_max = if batch.writes() { keys_max } else { keys_max.min(READ_KEYS_MAX) };
         let fits =
             batch.keys_at_most().is_some_and(|keys| self.keys.saturating_add(before.calls.len() + keys) <= keys_max);
         first.batch.writes() == batch.writes() && joins_in_between && fits
@@ -140,6 +144,15 @@ mod tests {
         assert!(!joins("mset a 1 b 1", &[], "mget a b"));
         assert!(!joins("mget a b", &["set c 1"], "mget a d"));
         assert!(!joins("mget a b", &["get c"], "mget a d e"));
+    }
+
+    #[test]
+    fn only_writes_join_beyond_a_few_keys() {
+        let joins =
+            |command, earlier| execs(&vec![command; earlier]).have_room_for(&batch(&[]), &batch(&[command]), 1000);
+        assert!(joins("mget a b", READ_KEYS_MAX / 2 - 1));
+        assert!(!joins("mget a b", READ_KEYS_MAX / 2));
+        assert!(joins("del a b", 499));
     }
 
     #[test]

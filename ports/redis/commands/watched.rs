@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::group::{Group, GroupOutcome};
 use crate::keys::Keys;
+use crate::member::Committed;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
 
@@ -61,9 +62,14 @@ impl Watched {
         }
     }
 
-    /// Notes the keys that a transaction of this connection has written.
-    pub fn observe_writes(&mut self, keys: &[Bytes]) {
-        self.is_touched |= keys.iter().any(|key| self.versions.contains_key(key));
+    /// Notes the keys that a transaction of this connection has written, and the versions that it has read.
+    pub fn observe_commit(&mut self, Committed { used, read, written, .. }: &Committed) {
+        self.is_touched |= written.iter().any(|key| self.versions.contains_key(key));
+        for (key, seen) in read.iter() {
+            let differs = self.versions.get(key).is_some_and(|version| *version != Some(*seen));
+            // The keys of other transactions may have been read before the `WATCH`.
+            self.is_touched |= differs && used.contains(key);
+        }
     }
 
     /// Notes requests that have not run. If no version was read before, nothing can guard the transaction.

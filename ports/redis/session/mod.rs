@@ -1,7 +1,7 @@
 //! The state of one connection: its login, database, transaction and subscriptions, and its open batch.
 //!
 //! Most commands don't run on arrival. A command adds two things to the *batch*: one *call* for each key, and a
-//! *shape*, which says how to combine the replies of the calls. [`Session::flush`] then runs the whole batch.
+//! *shape*, which says how to combine the replies of the calls. [`Session::run_batch`] then runs the whole batch.
 //! The *words* of a command are its name and its arguments.
 
 mod control;
@@ -10,6 +10,7 @@ mod local;
 mod scripting;
 mod transaction;
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,7 +25,9 @@ use cartwheel::message::client::RequestError;
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
-use cartwheel_redis::{Batch, Call, Calls, Effect, Failure, Neighbours, Reply, Shape, Watched, is, printable};
+use cartwheel_redis::{
+    Batch, Call, Calls, Effect, Failure, Neighbour, Neighbours, Reply, Shape, Watched, is, printable,
+};
 use tokio::time::Instant;
 
 use crate::clients::Client;
@@ -64,6 +67,8 @@ pub struct Session<'a> {
     /// The selected database; `None` after a failed `SELECT`. Some clients ignore that error, and would otherwise go on
     /// writing to the previous database.
     database: Option<u8>,
+    /// The commands that are left of an earlier batch. They run before all others.
+    leftover: Option<Leftover>,
     /// The atomic commands that precede the open batch.
     neighbours: Neighbours,
     batch: Batch,
@@ -81,6 +86,13 @@ pub struct Session<'a> {
     last_command: &'static str,
     pub output: Output,
     pub is_closing: bool,
+}
+
+/// Neighbours that share no commit. Each runs as a batch of its own, with its own deadline and check of the memory.
+struct Leftover {
+    neighbours: VecDeque<Neighbour>,
+    /// The plain commands after the neighbours, with the sizes of both.
+    last: Batch,
 }
 
 impl Drop for Session<'_> {
@@ -107,6 +119,7 @@ impl<'a> Session<'a> {
             caller: login.clone().ok(),
             memory: None,
             database: Some(0),
+            leftover: None,
             neighbours: Neighbours::default(),
             batch: Batch::default(),
             deadline: Instant::now(),
@@ -173,6 +186,9 @@ impl<'a> Session<'a> {
         if let Some(Transaction { queued, .. }) = &self.transaction {
             bytes += queued.bytes + WORD_OVERHEAD * queued.words;
         }
+        if let Some(Leftover { last, .. }) = &self.leftover {
+            bytes += last.bytes + self.batch.bytes + WORD_OVERHEAD * (last.words + self.batch.words);
+        }
         bytes += self.subscriptions.held();
         match &mut self.memory {
             Some(memory) if Arc::ptr_eq(memory.account(), caller.account()) => memory.set(bytes),
@@ -215,9 +231,36 @@ impl<'a> Session<'a> {
         }
         // A command that has waited for the store of scripts may have taken much of the batch's time.
         self.deadline < Instant::now() + TIMEOUT * 7 / 8
+            || self.has_leftover()
             || self.batch.words > BATCH_WORDS_MAX
             || self.batch.bytes > BATCH_BYTES_MAX
             || self.batch.large_bytes >= SESSION_READ_BYTES_MAX / 2
+    }
+
+    /// Whether the client's share of memory can take the largest snapshot, which is read twice.
+    pub fn has_room_to_read(&self) -> bool {
+        self.caller.as_ref().is_none_or(|caller| caller.account().has_room(2 * SESSION_READ_BYTES_MAX))
+    }
+
+    pub fn has_leftover(&self) -> bool {
+        self.leftover.is_some()
+    }
+
+    /// Whether the next input belongs into a later batch: it would [flush](Self::flush) all neighbours at once.
+    pub async fn must_postpone(&self, parsed: &Result<Vec<Bytes>, Failure>) -> bool {
+        if self.neighbours.is_empty() {
+            return false;
+        }
+        let Some(command) = parsed.as_ref().ok().and_then(|words| table::find(&words[0])) else {
+            return true;
+        };
+        match command.handling {
+            Handling::Key(_) | Handling::Keys(_) | Handling::Memory | Handling::Multi | Handling::Discard => false,
+            Handling::Local => command.name == "info",
+            Handling::Script(_) => self.transaction.is_none(),
+            Handling::Exec => !Box::pin(self.is_exec_a_neighbour()).await,
+            Handling::Control | Handling::Subscribe(_) | Handling::Unsubscribe(_) => true,
+        }
     }
 
     /// Takes the next command of the connection.
@@ -415,30 +458,49 @@ impl<'a> Session<'a> {
         replies
     }
 
-    /// Runs the neighbours and the batch, and queues their replies.
-    pub async fn flush(&mut self) {
-        let batch = std::mem::take(&mut self.batch);
+    /// Runs all commands so far, and queues their replies.
+    async fn flush(&mut self) {
+        self.run_batch().await;
+        while self.has_leftover() {
+            Box::pin(self.run_leftover()).await;
+        }
+    }
+
+    /// Runs the neighbours and the batch, and queues their replies. Neighbours that share no commit are left over for
+    /// [`Self::run_leftover`], with the commands after them. Does nothing while an earlier batch has such commands.
+    pub async fn run_batch(&mut self) {
+        if self.has_leftover() {
+            return;
+        }
+        let mut batch = std::mem::take(&mut self.batch);
         if !self.neighbours.is_empty() {
-            let neighbours = std::mem::take(&mut self.neighbours);
             if failpoints::is_planted(PlantedBug::OvertakeAPendingTransaction) {
-                let replies = self.run(batch.calls, false).await;
-                Box::pin(self.run_neighbours(neighbours)).await;
-                return self.push_replies(batch.shapes, replies);
+                let mut replies = self.run(std::mem::take(&mut batch.calls), false).await.into_iter();
+                batch.shapes = batch.shapes.into_iter().map(|shape| Shape::Ready(shape.reply(&mut replies))).collect();
             }
-            Box::pin(self.run_neighbours(neighbours)).await;
+            let neighbours = std::mem::take(&mut self.neighbours);
+            let neighbours = Box::pin(self.run_neighbours(neighbours)).await;
+            if !neighbours.is_empty() {
+                self.leftover = Some(Leftover { neighbours, last: batch });
+                return;
+            }
         }
         self.run_plain(batch).await;
+    }
+
+    /// Runs the next neighbour that is left over, or else the plain commands after the last one.
+    pub async fn run_leftover(&mut self) {
+        if let Some(neighbour) = self.leftover.as_mut().and_then(|leftover| leftover.neighbours.pop_front()) {
+            self.run_neighbour(neighbour).await;
+        } else if let Some(Leftover { last, .. }) = self.leftover.take() {
+            self.run_plain(last).await;
+        }
     }
 
     /// Runs commands that need not be atomic together, and queues their replies.
     async fn run_plain(&mut self, Batch { calls, shapes, .. }: Batch) {
         let is_transaction = false;
         let replies = self.run(calls, is_transaction).await;
-        self.push_replies(shapes, replies);
-    }
-
-    /// Queues the reply of each command, from the replies of their calls.
-    fn push_replies(&mut self, shapes: Vec<Shape>, replies: Vec<Reply>) {
         let mut replies = replies.into_iter();
         for shape in shapes {
             self.output.push(shape.reply(&mut replies));
@@ -446,8 +508,9 @@ impl<'a> Session<'a> {
     }
 
     /// Answers the commands so far, queues `failure` as the last reply, and marks the connection for closing.
+    /// Commands that are left over never run, like those in the unparsed input.
     pub async fn close_with(&mut self, failure: Failure) {
-        Box::pin(self.flush()).await;
+        Box::pin(self.run_batch()).await;
         self.output.push(Reply::Error(failure));
         self.is_closing = true;
     }

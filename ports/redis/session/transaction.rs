@@ -1,5 +1,6 @@
 //! `MULTI` and `EXEC`, and the commands that are atomic across keys by themselves.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cartwheel::bucket::{Bucket, RedisAtomicity};
@@ -88,7 +89,7 @@ impl Session<'_> {
     /// Lets atomic commands wait for the next flush, so that they can share a commit with those that follow.
     async fn add_neighbour(&mut self, name: &'static str, batch: Batch) {
         if !self.neighbours.have_room_for(&self.batch, &batch, self.shared.transaction_keys_max()) {
-            self.flush().await;
+            self.run_batch().await;
         }
         // The open batch keeps its sizes, which bound the neighbours too.
         let (calls, shapes) = (std::mem::take(&mut self.batch.calls), std::mem::take(&mut self.batch.shapes));
@@ -98,29 +99,38 @@ impl Session<'_> {
         self.neighbours.push(Neighbour { before: Batch { calls, shapes, ..Batch::default() }, name, batch });
     }
 
-    /// Runs neighbours as one transaction, and queues their replies. If that fails without an effect, perhaps because of
-    /// only one of them, each runs alone.
-    pub(super) async fn run_neighbours(&mut self, neighbours: Neighbours) {
-        let mut doubt = None;
-        if let Some(merged) = neighbours.merged() {
-            match self.transact(&Arc::new(merged), None).await {
-                Ok(replies) => {
-                    return neighbours.replies(replies).into_iter().for_each(|reply| self.output.push(reply));
-                }
-                Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => doubt = Some(failure),
-                Err(_) => {}
+    /// Runs neighbours as one transaction, and queues their replies. Returns those that are still to run alone: all of
+    /// them, if the transaction fails without an effect, perhaps because of only one.
+    pub(super) async fn run_neighbours(&mut self, neighbours: Neighbours) -> VecDeque<Neighbour> {
+        let Some(merged) = neighbours.merged() else {
+            let mut alone = VecDeque::from_iter(neighbours);
+            if let Some(first) = alone.pop_front() {
+                self.run_neighbour(first).await;
             }
+            return alone;
+        };
+        match self.transact(&Arc::new(merged), None).await {
+            Ok(replies) => neighbours.replies(replies).into_iter().for_each(|reply| self.output.push(reply)),
+            Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => {
+                for neighbour in neighbours {
+                    self.run_plain(neighbour.before).await;
+                    self.output.push(Reply::Error(failure.clone()));
+                }
+            }
+            Err(_) => return VecDeque::from_iter(neighbours),
         }
-        for neighbour in neighbours {
-            let is_exec = neighbour.is_exec();
-            self.run_plain(neighbour.before).await;
-            let reply = match &doubt {
-                Some(failure) => Reply::Error(failure.clone()),
-                None if is_exec => self.exec_alone(neighbour.batch, None).await,
-                None => self.run_alone(neighbour.name, neighbour.batch).await,
-            };
-            self.output.push(reply);
-        }
+        VecDeque::new()
+    }
+
+    pub(super) async fn run_neighbour(&mut self, neighbour: Neighbour) {
+        let is_exec = neighbour.is_exec();
+        self.run_plain(neighbour.before).await;
+        let reply = if is_exec {
+            self.exec_alone(neighbour.batch, None).await
+        } else {
+            self.run_alone(neighbour.name, neighbour.batch).await
+        };
+        self.output.push(reply);
     }
 
     /// The reply to the one command of a batch.
@@ -170,7 +180,7 @@ impl Session<'_> {
         let access = if batch.writes() { Access::Write } else { Access::Read };
         let committed = self.database(access).await?.transact(batch, watched).await?;
         if let Some(watched) = &mut self.watched {
-            watched.observe_writes(&committed.written);
+            watched.observe_commit(&committed);
         }
         let (hits, misses) = batch.hits_and_misses(&committed.replies);
         let mut stats = self.shared.stats.lock();
@@ -192,14 +202,20 @@ impl Session<'_> {
         self.watch_failure = None;
     }
 
+    /// Whether an `EXEC` may wait for the commands that follow it, to share their commit.
+    pub(super) async fn is_exec_a_neighbour(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|transaction| !transaction.has_failed)
+            && self.watched.is_none()
+            && self.watch_failure.is_none()
+            && self.database(Access::Read).await.is_ok_and(|database| has_transactions(&database.bucket))
+    }
+
     pub(super) async fn exec(&mut self) {
+        let is_neighbour = self.is_exec_a_neighbour().await;
         let Some(transaction) = self.transaction.take() else {
             return self.batch.shapes.push(Shape::Ready(Reply::Error("ERR EXEC without MULTI".into())));
         };
-        let is_unconditional = !transaction.has_failed && self.watched.is_none() && self.watch_failure.is_none();
-        if is_unconditional
-            && self.database(Access::Read).await.is_ok_and(|database| has_transactions(&database.bucket))
-        {
+        if is_neighbour {
             return self.add_neighbour("exec", transaction.queued).await;
         }
         self.flush().await;
