@@ -58,6 +58,16 @@ impl Compaction {
         Self { phase: CompactionPhase::AwaitingDeletes, erases_before: requested, epoch, ..self }
     }
 
+    /// The state of a store whose records may lack the entries of their local indexes. Only a running node can derive
+    /// the entries, so the sweep begins again. An erasure in progress begins again as a whole: it may lack deletes too.
+    #[must_use]
+    pub fn without_local_entries(self) -> Self {
+        if self.erases_before.is_some() && self.phase != CompactionPhase::Done {
+            return Self { phase: CompactionPhase::AwaitingDeletes, has_local_entries: false, ..self };
+        }
+        Self { phase: CompactionPhase::Sweeping(0), erases_before: None, has_local_entries: false, ..self }
+    }
+
     /// The partitions of the next step, in a store of `bytes` on a ring of `partitions`.
     pub fn step_from(first: u16, partitions: usize, bytes: u64) -> RangeInclusive<u16> {
         let count = (STEP_BYTES * partitions as u64 / bytes.max(1)).max(1);
@@ -143,6 +153,20 @@ mod tests {
         let erasing = Compaction::at_activation(true).following(Some(WallTime(5)), 1).advanced(0, 4);
         assert_eq!(erasing.following(Some(WallTime(5)), 2).phase, AwaitingDeletes);
         assert_eq!(run(erasing, Some(WallTime(5))).1.following(Some(WallTime(5)), 2).phase, Done);
+    }
+
+    #[test]
+    fn a_loss_of_local_entries_repeats_the_sweep_and_no_erasure_that_has_ended() {
+        let requested = Some(WallTime(5));
+        let lost = run(Compaction::at_activation(true), requested).1.without_local_entries();
+        assert_eq!((lost.has_local_entries, lost.erased_before), (false, requested));
+        let (phases, state) = run(lost, requested);
+        assert_eq!(
+            (phases, state.has_local_entries),
+            (vec![Sweeping(0), Sweeping(2), Compacting(0), Compacting(2)], true)
+        );
+        let erasing = Compaction::at_activation(false).following(requested, 1).advanced(0, 4);
+        assert_eq!(erasing.without_local_entries().phase, AwaitingDeletes);
     }
 
     #[test]

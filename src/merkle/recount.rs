@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{Forest, LeafKey, Replaced};
+use crate::background::Compaction;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey, index};
@@ -72,9 +73,21 @@ impl Recount {
         let store_state = store_state.and_then(|store_state| StoreState::parse(store_state).ok());
         let mut store_state = store_state.unwrap_or_default();
         store_state.lose();
-        // Only a running node can derive the entries of local indexes, so its job `compaction` sweeps the records again.
-        store_state.compaction = None;
+        store_state.compaction = store_state.compaction.map(Compaction::without_local_entries);
         batch.put(Family::Meta, Bytes::from_static(StoreState::KEY), store_state.to_bytes());
+        batch
+    }
+
+    /// The batch after an interrupted ingestion, whose records may lack the entries of their local indexes. The batch
+    /// replaces the leaves, and has the job `compaction` store those entries.
+    pub fn after_ingestion(self, store_state: Option<&Bytes>) -> Batch {
+        let mut batch = self.into_batch();
+        if let Some(Ok(mut store_state)) = store_state.map(StoreState::parse)
+            && let Some(compaction) = store_state.compaction
+        {
+            store_state.compaction = Some(compaction.without_local_entries());
+            batch.put(Family::Meta, Bytes::from_static(StoreState::KEY), store_state.to_bytes());
+        }
         batch
     }
 
@@ -140,6 +153,20 @@ mod tests {
         assert_eq!(written(vec![Ok(corrupt)]), Ok((0, 1)));
         let damaged = vec![Ok(whole), failed(StoreOperation::Verify)];
         assert_eq!(written(damaged), Ok((0, usize::from(LEAVES))));
+    }
+
+    #[test]
+    fn lost_writes_repeat_the_sweep_and_keep_the_time_of_the_last_erasure() {
+        let done = Compaction { erased_before: Some(crate::time::WallTime(5)), ..Compaction::at_activation(false) };
+        let mut state = StoreState::default();
+        state.compaction = Some(done);
+        let recount = Recount::new(8, std::iter::empty()).unwrap();
+        let batch = recount.after_lost_writes(std::iter::empty(), Some(&state.to_bytes()));
+        let saved = StoreState::parse(batch.entries()[0].value.as_ref().unwrap()).unwrap();
+        assert_eq!(
+            saved.compaction,
+            Some(Compaction { erased_before: done.erased_before, ..Compaction::at_activation(true) })
+        );
     }
 
     /// A retry may succeed, whereas an unknown sum would stay unknown.

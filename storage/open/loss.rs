@@ -66,7 +66,7 @@ fn recounted_partition(engine: &Engine, partitions: u32, partition: PartitionId)
     let mut recount =
         Recount::new(partitions.trailing_zeros() as u8, engine.entries(Family::Trees, &from, &until)?)?.with_indexes();
     recount.add(partition, engine.entries(Family::Objects, &from, &until)?)?;
-    Ok(recount.into_batch())
+    Ok(recount.after_ingestion(engine.get(Family::Meta, StoreState::KEY)?.as_ref()))
 }
 
 fn unmarked(error: io::Error) -> StoreError {

@@ -9,10 +9,12 @@ use std::thread::park_timeout;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cartwheel::background::Compaction;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::merkle::Sum;
 use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
+use cartwheel::transfer::StoreState;
 use cartwheel::version::Record;
 use cartwheel_storage::STAGED_BYTES_MIN;
 use tempfile::TempDir;
@@ -116,6 +118,25 @@ fn a_crash_during_ingestion_recounts_the_merkle_leaves_of_the_partition() {
     let counts = leaves.iter().map(|(_, sum)| u64::from(Sum::from_bytes(sum).unwrap().records));
     assert_eq!(counts.sum::<u64>(), RECORDS);
     assert!(!marker.exists());
+}
+
+#[test]
+fn a_crash_during_ingestion_has_the_local_indexes_stored_again() {
+    let directory = TempDir::new().unwrap();
+    let (mut state, mut batch) = (StoreState::default(), Batch::new());
+    state.compaction = Some(Compaction::at_activation(false));
+    batch.put(Family::Meta, Bytes::from_static(StoreState::KEY), state.to_bytes());
+    let store = Rocks::at(directory.path());
+    Shard::attach(&store, 0, 1).commit(batch, Durability::Synced);
+    drop(store);
+    let saved = || {
+        let all = entries(&Rocks::at(directory.path()), Family::Meta);
+        let (_, state) = all.iter().find(|(key, _)| key == StoreState::KEY).unwrap();
+        StoreState::parse(state).unwrap().compaction
+    };
+    assert_eq!(saved(), state.compaction);
+    File::create(directory.path().join("cartwheel.ingesting-0-7")).unwrap();
+    assert_eq!(saved(), Some(Compaction::at_activation(true)));
 }
 
 #[test]
