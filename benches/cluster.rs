@@ -95,8 +95,12 @@ impl Cluster {
             value_type,
             ..Bucket::default_bucket(3)
         };
-        let buckets =
-            [Bucket::default_bucket(3), bucket(1, "sets", ValueType::Set), bucket(2, "counters", ValueType::Counter)];
+        let buckets = [
+            Bucket::default_bucket(3),
+            bucket(1, "sets", ValueType::Set),
+            bucket(2, "counters", ValueType::Counter),
+            bucket(3, "maps", ValueType::Map),
+        ];
         Self::of(&ids, Ring::new(Arc::new(layout), buckets), WallTime(0))
     }
 

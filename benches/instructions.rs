@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use cartwheel::coordination::KeyRequest;
-use cartwheel::message::client::{Expiry, Operation, Put};
+use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put};
 use cartwheel::version::RequestId;
 use cartwheel_benches::cluster::Cluster;
 use cartwheel_benches::{BATCH, get, key, put};
@@ -28,6 +28,28 @@ fn add(number: u32, round: u32) -> KeyRequest {
 fn add_to_large(number: u32, round: u32) -> KeyRequest {
     let elements = if round < 5 { 198 } else { 1 };
     update("sets", number, round, Operation::Add((0..elements).map(|element| key(198 * round + element)).collect()))
+}
+
+fn add_at_100(number: u32, round: u32) -> KeyRequest {
+    let elements = if round == 0 { 0..100 } else { 100..101 };
+    update("sets", number, round, Operation::Add(elements.map(key).collect()))
+}
+
+/// The first round gives a map 100 fields, and the second changes one of them.
+fn change_field(number: u32, round: u32, change: fn(&mut MapUpdate, String)) -> KeyRequest {
+    let mut fields = MapUpdate::default();
+    for field in if round == 0 { 0..100 } else { 50..51 } {
+        change(&mut fields, String::from_utf8_lossy(&key(field)).into_owned());
+    }
+    update("maps", number, round, Operation::UpdateMap(fields))
+}
+
+fn set_at_100(number: u32, round: u32) -> KeyRequest {
+    change_field(number, round, |fields, name| fields.values.push((name, "fragile".into())))
+}
+
+fn increment_at_100(number: u32, round: u32) -> KeyRequest {
+    change_field(number, round, |fields, name| fields.increments.push((name, 1)))
 }
 
 /// The first rounds write other keys, which allocates the Merkle trees.
@@ -64,6 +86,9 @@ fn main() -> ExitCode {
         Some("get") => (BURSTS * BATCH, 1, put_then_get),
         Some("increment") => (BURSTS * BATCH, 1, increment),
         Some("add-at-10") => (BATCH, 10, add),
+        Some("add-at-100") => (BATCH, 1, add_at_100),
+        Some("map-set") => (BATCH, 1, set_at_100),
+        Some("map-increment") => (BATCH, 1, increment_at_100),
         Some("add-at-990") => (4, 5, add_to_large),
         Some("linearizable") => (BURSTS * BATCH, 4, expiring_put),
         _ => return ExitCode::FAILURE,

@@ -38,5 +38,5 @@ pub mod util;
 pub mod version;
 
 pub use cartwheel_wire::{
-    counters, entropy, failpoints, fixed_settings, key, keyspace, limits, node, table, table_buckets, time,
+    counters, entropy, failpoints, fixed_settings, key, keyspace, limits, map, node, table, table_buckets, time,
 };

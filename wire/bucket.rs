@@ -43,8 +43,8 @@ pub struct Bucket {
     pub key_len_max: u32,
     /// The largest value, in bytes.
     pub value_len_max: u32,
-    /// The most siblings a put may leave, or the most elements of a set. Zero is the default of the type: 100, and 1000
-    /// for sets.
+    /// The most siblings a put may leave, or the most elements of a set or fields of a map. Zero is the default of the
+    /// type: 100, and 1000 for sets and maps.
     pub siblings_max: u32,
     /// The time to live of a write that sets none, in milliseconds; zero for no expiry.
     pub ttl_ms: u64,
@@ -131,6 +131,8 @@ pub enum ValueType {
     Set,
     /// A signed 64-bit counter.
     Counter,
+    /// At most `siblings_max` named fields, each a last-writer-wins value or a counter. Needs cluster version 3.
+    Map,
 }
 
 impl std::fmt::Display for ValueType {
@@ -139,6 +141,7 @@ impl std::fmt::Display for ValueType {
             Self::Bytes => "bytes",
             Self::Set => "set",
             Self::Counter => "counter",
+            Self::Map => "map",
         })
     }
 }
@@ -332,10 +335,10 @@ impl Bucket {
         Self { r, w, siblings_max: self.siblings_limit(), ..self }
     }
 
-    /// The most siblings, or elements of a set.
+    /// The most siblings, elements of a set, or fields of a map.
     pub fn siblings_limit(&self) -> u32 {
         match (self.siblings_max, self.value_type) {
-            (0, ValueType::Set) => limits::SIBLINGS_CEILING,
+            (0, ValueType::Set | ValueType::Map) => limits::SIBLINGS_CEILING,
             (0, _) => limits::SIBLINGS_MAX,
             (limit, _) => limit,
         }

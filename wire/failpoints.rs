@@ -556,6 +556,12 @@ planted_bugs! {
     PurgeAnUnconfirmedRemoval,
     /// A local index has no entry for the value of an intent.
     SkipTheEntriesOfAnIntent,
+    /// The removal of a map's counter covers only dots, so the next increment of a run brings the run's whole total back.
+    RemoveFieldsByDots,
+    /// A map drops the reset of a removed counter before all owners have the reset.
+    DropUnsettledResets,
+    /// The update of a map ignores the versions that only its read has found.
+    UpdateFieldsWithoutTheRead,
 }
 
 #[cfg(feature = "failpoints")]
@@ -621,6 +627,77 @@ mod switched {
 
 #[cfg(feature = "failpoints")]
 pub use switched::{allow_users_without_tls, allows_users_without_tls, repairs_reads, switch_read_repair};
+
+/// The simulator's takeover: a consumer stalls just before a write, and the other nodes consume its shares meanwhile.
+#[cfg(feature = "failpoints")]
+pub mod takeover {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    use crate::node::NodeId;
+
+    thread_local! {
+        static ARMED: Cell<Option<(NodeId, Duration)>> = const { Cell::new(None) };
+        static STALLED: Cell<Option<NodeId>> = const { Cell::new(None) };
+        static RESUMED: Cell<Option<NodeId>> = const { Cell::new(None) };
+    }
+
+    /// Stalls the next write of a node's extensions for some time, unless a write is stalled now.
+    pub fn arm(node: NodeId, length: Duration) {
+        if STALLED.get().is_none() {
+            ARMED.set(Some((node, length)));
+        }
+    }
+
+    /// The time for which a write of this node's extensions must wait, after which the caller calls [`end`].
+    pub fn begin(node: NodeId) -> Option<Duration> {
+        let (_, length) = ARMED.get().filter(|(armed, _)| *armed == node)?;
+        ARMED.set(None);
+        STALLED.set(Some(node));
+        Some(length)
+    }
+
+    pub fn end() {
+        RESUMED.set(STALLED.take());
+    }
+
+    pub fn stalled_node() -> Option<NodeId> {
+        STALLED.get()
+    }
+
+    /// True once after each stall of this node.
+    pub fn take_resumed(node: NodeId) -> bool {
+        RESUMED.get() == Some(node) && RESUMED.take().is_some()
+    }
+
+    pub fn reset() {
+        ARMED.set(None);
+        STALLED.set(None);
+        RESUMED.set(None);
+    }
+}
+
+/// No consumer stalls in a build without the feature.
+#[cfg(not(feature = "failpoints"))]
+pub mod takeover {
+    use std::time::Duration;
+
+    use crate::node::NodeId;
+
+    pub const fn begin(_node: NodeId) -> Option<Duration> {
+        None
+    }
+
+    pub const fn end() {}
+
+    pub const fn stalled_node() -> Option<NodeId> {
+        None
+    }
+
+    pub const fn take_resumed(_node: NodeId) -> bool {
+        false
+    }
+}
 
 /// Users always need TLS in a build without the feature.
 #[cfg(not(feature = "failpoints"))]

@@ -16,6 +16,7 @@ pub mod keyspace;
 pub mod layout;
 pub mod limits;
 pub mod listing;
+pub mod map;
 pub mod membership;
 pub mod message;
 pub mod node;

@@ -48,6 +48,12 @@ pub const N_DEFAULT: u8 = 3;
 /// The longest encoded context: enough for a thousand origins, which only a key that no client ever reads exceeds.
 pub const CONTEXT_LEN_MAX: usize = 64 * 1024;
 
+/// The longest context of a map, which has 40 bytes for each run of each counter: as long as the map itself may be.
+pub const MAP_CONTEXT_LEN_MAX: usize = RECORD_LEN_MAX;
+
+/// The longest name of a field of a map, in bytes. One byte of the stored field has the length.
+pub const FIELD_NAME_LEN_MAX: usize = u8::MAX as usize;
+
 /// The shortest non-empty context: a format byte and a signature.
 pub const CONTEXT_LEN_MIN: usize = 17;
 
@@ -260,7 +266,7 @@ pub const LIST_PARTITIONS_MAX: usize = 4096;
 /// An owner begins no further partition of one request after this time, so that its reply comes before the hedge.
 pub const LIST_OWNER_TIME: Duration = Duration::from_millis(50);
 
-/// The most elements of one request on a set. A record keeps as many dedup ids of retried adds.
+/// The most elements or fields of one request on a set or a map. A record keeps as many dedup ids of retried adds.
 pub const ELEMENTS_MAX: usize = RETRIED_DEDUP_IDS_MAX;
 
 /// The most keys in one page of a listing.

@@ -8,6 +8,9 @@ const INDEXES_MAX: usize = 25;
 /// The longest encoded schema. Every node keeps all schemas in its metadata.
 const SCHEMA_LEN_MAX: usize = 64 * 1024;
 
+/// 366 days, far below the age of five years from which an expiry is ignored.
+const TTL_DELAY_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
+
 /// The number of an index is its position, plus this much for each revision before its creation.
 const NUMBERS_PER_REVISION: u32 = 32;
 
@@ -26,6 +29,13 @@ pub struct TableSchema {
     pub is_protected: bool,
     /// A JSON object with the settings that `DescribeTable` reports and that have no effect, such as the billing mode.
     pub settings: String,
+    /// How long an item stays readable after the expiry in its attribute. It outlasts a change of `ttl`.
+    #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
+    pub ttl_delay_ms: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +136,16 @@ impl TableSchema {
         }
     }
 
+    /// The next revision, with another delay. Its backfill gives the stored items their new expiries.
+    #[must_use]
+    pub(crate) fn with_ttl_delay(&self, ttl_delay_ms: u64) -> Self {
+        let mut next = Self { ttl_delay_ms, revision: self.revision.saturating_add(1), ..self.clone() };
+        if let Some(ttl) = &mut next.ttl {
+            ttl.is_backfilling = true;
+        }
+        next
+    }
+
     /// Numbers the indexes that this revision adds, whose numbers are zero.
     pub fn number_new_indexes(&mut self) {
         let first = self.revision.saturating_mul(NUMBERS_PER_REVISION);
@@ -140,6 +160,9 @@ impl TableSchema {
     pub(crate) fn fault(&self) -> Option<&'static str> {
         if self.indexes.len() > INDEXES_MAX || crate::message::encode(self).len() > SCHEMA_LEN_MAX {
             return Some("at most 25 indexes, and a schema of at most 64 KiB");
+        }
+        if self.ttl_delay_ms > TTL_DELAY_MS_MAX {
+            return Some("a delay of its time to live of at most 366 days");
         }
         for (position, index) in self.indexes.iter().enumerate() {
             let is_repeated = self.indexes[..position].iter().any(|other| other.number == index.number);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::bucket::Bucket;
+use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::cluster::{CommandId, newer_metadata_may_allow};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
@@ -56,8 +56,9 @@ pub struct MetadataAdmin {
 impl MetadataAdmin {
     pub fn routes(self, router: &mut Router) {
         let ring = self.layouts.ring.clone();
-        router.route(move |_: BucketList| {
-            let buckets = list(&ring.current());
+        router.route(move |BucketList { with_maps }| {
+            let mut buckets = list(&ring.current());
+            buckets.retain(|own| with_maps || own.bucket.value_type != ValueType::Map);
             async move { Ok(buckets) }
         });
         let own = self.clone();
@@ -194,7 +195,10 @@ impl MetadataAdmin {
         if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
             return Err(deleted_since());
         }
-        Ok(list(&ring))
+        // A client before 1.2 can't decode a bucket of maps.
+        let mut buckets = list(&ring);
+        buckets.retain(|own| own.bucket.name == name || own.bucket.value_type != ValueType::Map);
+        Ok(buckets)
     }
 
     /// Stages a change of replication in the layout, and any other change in the member list.

@@ -7,11 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::coordination::KeyRequest;
-use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::failpoints::{self, PlantedBug, takeover};
 use cartwheel::message::client::{
-    ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, Operation, Part, Put, PutDone, QuorumOptions,
-    RequestError, Sibling, Store,
+    ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, MapUpdate, Operation, Part, Put, PutDone,
+    QuorumOptions, RequestError, Sibling, Store,
 };
+use cartwheel::node::NodeId;
 use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy};
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
@@ -40,6 +41,8 @@ pub struct KeyCall<'a> {
     pub has_token: bool,
     /// The memory to which the replies are added; by default, the call's own.
     pub held: Arc<Reservation>,
+    /// Whether the simulator's takeover may stall the call's write, as it does those of extensions.
+    pub(crate) may_stall: bool,
     gateway: &'a Gateway,
     caller: &'a Caller,
     bucket: String,
@@ -98,6 +101,7 @@ impl<'a> KeyCall<'a> {
             has_left: None,
             has_token: false,
             held: Arc::new(caller.account().hold(0)),
+            may_stall: false,
             gateway,
             caller,
             bucket,
@@ -187,10 +191,30 @@ impl<'a> KeyCall<'a> {
         self.delete_part(Part::Head, write_id::of_delete).await
     }
 
-    /// Removes elements from a set.
+    /// Removes elements from a set, or fields from a map.
     pub async fn remove(&mut self, elements: Vec<Bytes>) -> Result<Deleted, KeyError> {
         let id = |given, delete: &Delete| write_id::of_remove(given, &delete.bucket, &delete.key, &elements);
         self.delete_part(Part::Elements(elements.clone()), id).await
+    }
+
+    /// Removes the fields of a map with these names, and then sets and increments fields, in one write.
+    pub async fn update_map(
+        &mut self,
+        removed: Vec<Bytes>,
+        mut update: MapUpdate,
+        expiry: Option<Expiry>,
+    ) -> Result<PutDone, KeyError> {
+        if !update.increments.is_empty() {
+            self.refuse_idempotency_key()?;
+        }
+        let mut found = 0;
+        if !removed.is_empty() {
+            self.idempotency_key =
+                self.idempotency_key.map(|given| write_id::of_remove(given, &self.bucket, &self.key, &removed));
+            let got = self.get_before_write(Part::Elements(removed)).await?;
+            (found, update.removed) = (got.values.len() as u32, got.context);
+        }
+        Ok(PutDone { found, ..self.put(Operation::UpdateMap(update), expiry).await? })
     }
 
     /// Changes the expiry of the key's value, by a conditional put of that value. `None` if the key has no value.
@@ -248,6 +272,9 @@ impl<'a> KeyCall<'a> {
 
     /// Stamps and sends a write, and sends it once more if the node's stamp has lost to a later stamp.
     async fn write(&mut self, mut request: KeyRequest) -> Result<ClientReply, KeyError> {
+        if self.may_stall {
+            stall_for_takeover(self.gateway.node()).await;
+        }
         // The stamp must not be older than a bucket that the node has just learned of.
         self.bucket().await?;
         // The bucket was just created or truncated. A remote client may have retried the write through another node
@@ -292,5 +319,22 @@ impl<'a> KeyCall<'a> {
     /// The remaining timeout, at least 1 ms: zero would select the node's default.
     fn remaining_ms(&self) -> u32 {
         u32::try_from(self.remaining.as_micros().div_ceil(1000)).unwrap_or(u32::MAX).max(1)
+    }
+}
+
+/// Stalls a write of an extension, if the simulator has armed a takeover for this node.
+pub(crate) async fn stall_for_takeover(node: NodeId) {
+    /// Ends the takeover also if the node crashes meanwhile.
+    struct Stall;
+
+    impl Drop for Stall {
+        fn drop(&mut self) {
+            takeover::end();
+        }
+    }
+
+    if let Some(length) = takeover::begin(node) {
+        let _stall = Stall;
+        tokio::time::sleep(length).await;
     }
 }

@@ -109,8 +109,8 @@ impl Users {
         };
         // A kind outside the message table needs `Write`, since an extension can read and write every bucket.
         let role = match kind.entry().map_or(Permission::Write, |entry| entry.permission) {
-            // For `OfItems`, the handler authorizes each item.
-            Permission::Open | Permission::Monitor | Permission::OfItems => return Ok(()),
+            // For `OfItems`, the handler authorizes each item, and for `OfExtension` the request in the message.
+            Permission::Open | Permission::Monitor | Permission::OfItems | Permission::OfExtension => return Ok(()),
             Permission::Join if user.is_none() => return Ok(()),
             Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),
             Permission::Read => Role::Read,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::tables::{check_edit_for_tables, with_next_schema};
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, ValueType};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
@@ -101,6 +101,7 @@ impl Ring {
         }
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
+        self.check_version_for(&bucket)?;
         self.check_room_for_a_bucket()?;
         epoch.metadata.check_room_for_schema(None, &bucket)?;
         self.check_database(&bucket)?;
@@ -114,6 +115,17 @@ impl Ring {
             metadata.buckets.push(bucket);
         });
         Ok(NewBucket::Next(Box::new(next)))
+    }
+
+    /// Refuses a policy that needs a cluster version which is not active.
+    pub(super) fn check_version_for(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        if bucket.value_type == ValueType::Map {
+            self.require_version(VERSION_OF_1_2, "a bucket of maps")?;
+        }
+        if bucket.table.as_ref().is_some_and(|schema| schema.ttl_delay_ms > 0) {
+            self.require_version(VERSION_OF_1_2, "a delay of the time to live")?;
+        }
+        Ok(())
     }
 
     /// Fails if the cluster has `BUCKETS_MAX` buckets. Derived buckets don't count.
@@ -232,6 +244,7 @@ impl Ring {
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
             epoch.metadata.check_room_for_schema(Some(bucket), next)?;
             self.check_database(next)?;
+            self.check_version_for(next)?;
             if sets_levels {
                 self.check_overlap(next)?;
             }

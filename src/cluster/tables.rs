@@ -18,6 +18,9 @@ pub(super) fn check_edit_for_tables(bucket: &Bucket, change: &BucketEdit) -> Res
     if empties && bucket.table.as_ref().is_some_and(|schema| schema.is_protected) {
         return Err(bad(format!("the table {name} has deletion protection: first disable that with UpdateTable")));
     }
+    if bucket.table.is_none() && matches!(change, BucketEdit::Update(update) if update.ttl_delay_ms.is_some()) {
+        return Err(bad(format!("{name} is no DynamoDB table, so its time to live has no delay")));
+    }
     if bucket.serves_tables() && *change != BucketEdit::RaiseVersions {
         return Err(bad(format!("the nodes keep {name} for DynamoDB tables: change or delete the tables instead")));
     }

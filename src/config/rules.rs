@@ -63,7 +63,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 56] = [
+pub(super) const RULES: [(&str, Rule); 57] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -107,6 +107,7 @@ pub(super) const RULES: [(&str, Rule); 56] = [
     ("memory.budget", Rule::Memory),
     ("storage.kind", Rule::OneOf(&["rocksdb", "memory"])),
     ("storage.reserve_bytes", Rule::Between(0, DISK_BYTES_MAX)),
+    ("storage.encrypted_volume", Rule::Flag),
     ("repair.hint_round_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.interval_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.max_write_age_ms", Rule::Between(1, TIME_MS_MAX)),

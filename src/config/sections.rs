@@ -212,6 +212,8 @@ pub struct StorageSection {
     pub kind: StorageKind,
     /// Puts are refused below this many free bytes. Zero derives the reserve from the size of the file system.
     pub reserve_bytes: u64,
+    /// The operator's declaration that the volume of the data directory is encrypted. The node encrypts nothing.
+    pub encrypted_volume: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use super::request::{ClientRequest, KeyRequest};
 use crate::bucket::{Bucket, ValueType};
-use crate::limits::{ATTRIBUTES_LEN_MAX, ELEMENTS_MAX};
-use crate::message::client::{Condition, Delete, Expiry, Operation, Put, RequestError, Store};
+use crate::crdt::map::FieldChange;
+use crate::limits::{ATTRIBUTES_LEN_MAX, ELEMENTS_MAX, FIELD_NAME_LEN_MAX};
+use crate::message::client::{Condition, Delete, Expiry, MapUpdate, Operation, Put, RequestError, Store};
 use crate::message::{Kind, Message};
 use crate::replica::{ClientWrite, Terms, Update};
 use crate::time::WallTime;
@@ -27,6 +28,9 @@ pub(super) fn client_write<C>(
         KeyRequest::Put(put @ Put { operation: Operation::Store(store), .. }) => {
             (put.request, put.issued, &store.context[..], Change::of(put, bucket, time)?)
         }
+        KeyRequest::Put(put @ Put { operation: Operation::UpdateMap(update), .. }) => {
+            (put.request, put.issued, &update.removed[..], Change::of(put, bucket, time)?)
+        }
         KeyRequest::Put(put) => (put.request, put.issued, &[][..], Change::of(put, bucket, time)?),
         KeyRequest::Delete(delete) => (delete.request, delete.issued, &delete.context[..], Change::default()),
         KeyRequest::Get(_) => return Err(RequestError::UnknownKind { kind: request.key_request.kind().0 }),
@@ -38,14 +42,16 @@ pub(super) fn client_write<C>(
     if condition == Some(Condition::Unchanged) && sealed.is_empty() {
         return Err(RequestError::ContextRequired);
     }
-    let Change { value, expires_ms, update, elements } = change;
-    if request.repeated && matches!(update, Some(Update::Increment(_))) {
+    let Change { value, expires_ms, update, elements, fields } = change;
+    let increments_a_field = fields.iter().any(|(_, change)| matches!(change, FieldChange::Increment(_)));
+    if request.repeated && (increments_a_field || matches!(update, Some(Update::Increment(_)))) {
         return Err(RequestError::IncrementInDoubt);
     }
     let value_type = bucket.value_type;
     let is_plain = expires_ms == 0 && condition.is_none() && value_type == ValueType::Bytes;
-    let terms =
-        || Box::new(Terms { now: time, expires_ms, condition, update, elements, value_type, ..Terms::default() });
+    let terms = || {
+        Box::new(Terms { now: time, expires_ms, condition, update, elements, fields, value_type, ..Terms::default() })
+    };
     Ok(ClientWrite {
         request: id,
         issued,
@@ -67,6 +73,7 @@ struct Change {
     expires_ms: u64,
     update: Option<Update>,
     elements: Vec<Bytes>,
+    fields: Vec<(String, FieldChange)>,
 }
 
 impl Change {
@@ -94,6 +101,10 @@ impl Change {
                 check_type(bucket, ValueType::Counter, "increment")?;
                 change.update = Some(Update::Increment(*delta));
             }
+            Operation::UpdateMap(update) => {
+                check_type(bucket, ValueType::Map, "on fields")?;
+                (change.update, change.fields) = (Some(Update::Fields), field_changes(update, bucket)?);
+            }
             Operation::IncrementWithin { .. }
             | Operation::Commands { .. }
             | Operation::TransactionStep(_)
@@ -101,7 +112,9 @@ impl Change {
                 return Err(RequestError::NotLinearizable { name: bucket.name.clone() });
             }
             Operation::MergeIncrements(increments) => {
-                check_type(bucket, ValueType::Counter, "increment")?;
+                if bucket.value_type != ValueType::Map {
+                    check_type(bucket, ValueType::Counter, "increment")?;
+                }
                 check_value(increments, bucket)?;
                 (change.update, change.value) = (Some(Update::MergeIncrements), Some((increments.clone(), None)));
             }
@@ -110,9 +123,29 @@ impl Change {
     }
 }
 
+/// The changes of an update in the order of their names, which must be valid and distinct.
+fn field_changes(update: &MapUpdate, bucket: &Bucket) -> Result<Vec<(String, FieldChange)>, RequestError> {
+    check_count(Put::KIND, update.values.len() + update.increments.len(), "fields to set or increment")?;
+    let mut changes = Vec::new();
+    for (name, value) in &update.values {
+        check_value(value, bucket)?;
+        changes.push((name.clone(), FieldChange::Set(value.clone())));
+    }
+    changes.extend(update.increments.iter().map(|(name, delta)| (name.clone(), FieldChange::Increment(*delta))));
+    changes.sort_by(|one, other| one.0.cmp(&other.0));
+    let malformed = |cause| Err(RequestError::Malformed { kind: Put::KIND.0, cause });
+    if let Some((name, _)) = changes.iter().find(|(name, _)| !(1..=FIELD_NAME_LEN_MAX).contains(&name.len())) {
+        return malformed(format!("a field's name has {} bytes: give 1 to {FIELD_NAME_LEN_MAX}", name.len()));
+    }
+    if let Some(pair) = changes.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        return malformed(format!("the field {:?} is set or incremented twice: change it once", pair[0].0));
+    }
+    Ok(changes)
+}
+
 fn check_delete(delete: &Delete, context: &Context, bucket: &Bucket) -> Result<(), RequestError> {
-    // The context of a remove from a set may cover no add. The remove must still record its request id.
-    let is_remove = bucket.value_type == ValueType::Set && !delete.context.is_empty();
+    // The context of a remove from a set or a map may cover nothing. The remove must still record its request id.
+    let is_remove = matches!(bucket.value_type, ValueType::Set | ValueType::Map) && !delete.context.is_empty();
     if context.is_empty() && !is_remove && bucket.conflict != ConflictRule::Lww {
         return Err(RequestError::ContextRequired);
     }
@@ -130,8 +163,12 @@ pub(super) fn check_elements(
     operation: &str,
 ) -> Result<(), RequestError> {
     check_type(bucket, ValueType::Set, operation)?;
-    match elements.len() {
-        0 => Err(RequestError::Malformed { kind: kind.0, cause: format!("give 1 to {ELEMENTS_MAX} elements") }),
+    check_count(kind, elements.len(), "elements")
+}
+
+pub(super) fn check_count(kind: Kind, count: usize, items: &str) -> Result<(), RequestError> {
+    match count {
+        0 => Err(RequestError::Malformed { kind: kind.0, cause: format!("give 1 to {ELEMENTS_MAX} {items}") }),
         1..=ELEMENTS_MAX => Ok(()),
         items => Err(RequestError::BatchTooLong { items: items as u64, limit: ELEMENTS_MAX as u64 }),
     }

@@ -4,7 +4,7 @@ use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
 use super::step::{Effect, Step};
 use crate::failure::PeerState;
-use crate::message::client::{ClientReply, Operation, RequestError};
+use crate::message::client::{ClientReply, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::NodeId;
 use crate::quorum::{Places, Tally};
@@ -285,7 +285,7 @@ fn may_move(request: &KeyRequest, conflict: ConflictRule) -> bool {
     }
     let is_idempotent = match request {
         KeyRequest::Get(_) => false,
-        KeyRequest::Put(put) => matches!(put.operation, Operation::Store(_) | Operation::Add(_)),
+        KeyRequest::Put(put) => put.operation.is_idempotent(),
         KeyRequest::Delete(_) => true,
     };
     is_idempotent && request.condition().is_none() && request.issued().is_some()

@@ -52,6 +52,6 @@ pub use machine::Coordinator;
 pub use options::CoordinatorOptions;
 pub use peers::PeerCredits;
 pub use plan::{check_forwarded_write, time_to_answer};
-pub(crate) use read_reply::values_of;
+pub(crate) use read_reply::{observed_of, values_of};
 pub use request::{ClientRequest, EncodedRequest, KeyRequest};
 pub use step::Effect;

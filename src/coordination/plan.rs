@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::client_write::{check_elements, client_write};
+use super::client_write::{check_count, check_elements, client_write};
 use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
+use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{
     FORWARD_AGE_TOLERANCE, LOADS_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME,
@@ -235,13 +236,16 @@ impl<C> Coordinator<C> {
         target: &Target,
         (wall, time): (WallTime, WallTime),
     ) -> Result<Work, RequestError> {
-        let open = |context: &[u8]| Ok(Context::open(context, &self.secret, target.bucket.id, &target.key)?);
+        let open = |context: &[u8]| Ok(Context::open_in(&target.bucket, context, &self.secret, &target.key)?);
         if let KeyRequest::Get(get) = &request.key_request {
             if get.part == Some(Part::Ballot) {
                 return Err(RequestError::NotLinearizable { name: get.bucket.clone() });
             }
             if let Some(Part::Elements(elements)) = &get.part {
-                check_elements(Get::KIND, elements, &target.bucket, "on elements")?;
+                match target.bucket.value_type {
+                    ValueType::Map => check_count(Get::KIND, elements.len(), "fields")?,
+                    _ => check_elements(Get::KIND, elements, &target.bucket, "on elements")?,
+                }
             }
             return open(&get.context).map(Work::Read);
         }

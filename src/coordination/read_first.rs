@@ -38,8 +38,7 @@ impl<C> Common<C> {
         if let Some(terms) = &mut write.terms {
             terms.found = found.clone();
         }
-        let value_len =
-            write.value.iter().map(|(value, _)| value).chain(write.elements()).map(|value| value.len()).sum::<usize>();
+        let value_len = write.values_len();
         let (target, times) = (self.target.clone(), (self.started, self.deadline));
         let common = Self {
             explain: self.explain.take(),

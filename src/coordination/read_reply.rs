@@ -5,8 +5,9 @@ use bytes::Bytes;
 use super::request::KeyRequest;
 use super::step::Step;
 use crate::bucket::ValueType;
-use crate::crdt::{counter, set};
+use crate::crdt::{counter, map, set};
 use crate::limits::ANSWER_VALUES_LEN_MAX;
+use crate::map::FieldType;
 use crate::message::client::Part;
 use crate::message::client::{Got, RequestError, Sibling};
 use crate::replica::{ShownSiblings, siblings_of};
@@ -53,6 +54,13 @@ pub(super) fn reply_of<C>(
     }
     let mut values = values_of(record, value_type, now);
     let context = match &wanted.part {
+        Some(Part::Elements(names)) if value_type == ValueType::Map => {
+            values.retain(|sibling| {
+                let field = sibling.attributes.as_deref().and_then(FieldType::of);
+                field.is_some_and(|(_, name)| names.iter().any(|wanted| wanted == name))
+            });
+            step.seal(&map::context_of(names, record))
+        }
         Some(Part::Elements(elements)) => {
             values.retain(|sibling| elements.contains(&sibling.value));
             step.seal(&set::observed(elements, record))
@@ -73,13 +81,21 @@ pub(super) fn reply_of<C>(
 
 fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
     let mut context = if step.common.may_miss_a_retry() { record.context_with_ids() } else { record.context() };
-    if step.common.target.bucket.value_type == ValueType::Counter {
-        context.observed = Some(counter::observed(record));
-    }
+    context.observed = observed_of(record, step.common.target.bucket.value_type);
     context
 }
 
-/// The unexpired values that a get returns: the siblings, a set's elements, or a counter's total as decimal text.
+/// What a reader of the whole record has observed of its counters, for its context.
+pub(crate) fn observed_of(record: &Record, value_type: ValueType) -> Option<Bytes> {
+    match value_type {
+        ValueType::Bytes | ValueType::Set => None,
+        ValueType::Counter => Some(counter::observed(record)),
+        ValueType::Map => Some(map::observed(record)),
+    }
+}
+
+/// The unexpired values that a get returns: the siblings, a set's elements, a counter's total as decimal text, or a
+/// map's fields.
 pub(crate) fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {
     let plain =
         |value, expires_ms| Sibling { value, attributes: None, expires_ms: Some(expires_ms).filter(|at| *at > 0) };
@@ -94,6 +110,7 @@ pub(crate) fn values_of(record: &Record, value_type: ValueType, now: WallTime) -
             .map(|(total, expires_ms)| plain(total.to_string().into(), expires_ms))
             .into_iter()
             .collect(),
+        ValueType::Map => map::fields(record, now),
     }
 }
 

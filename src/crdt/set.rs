@@ -12,7 +12,7 @@ use crate::limits::RECORD_LEN_MAX;
 use crate::message::client::RequestError;
 use crate::time::WallTime;
 use crate::version::Dot;
-use crate::version::{Context, Record, Version};
+use crate::version::{Context, DedupIds, Record, Version};
 
 /// The distinct elements, each with the latest expiry of its adds, where zero (never) is the latest.
 pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
@@ -26,13 +26,17 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
 
 /// The context that covers the chosen adds of these elements, and no other write.
 pub fn adds_of(elements: &[Bytes], record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
-    // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
-    let mut context = Context { dedup_ids: record.dedup_ids().clone(), ..Context::default() };
     let elements = BTreeSet::from_iter(elements);
-    for version in record
-        .live()
-        .filter(|version| version.bytes().is_some_and(|element| elements.contains(element)) && is_chosen(version))
-    {
+    // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
+    covering(record.dedup_ids().clone(), record, |version| {
+        version.bytes().is_some_and(|element| elements.contains(element)) && is_chosen(version)
+    })
+}
+
+/// The context that covers the chosen live versions, and no other write. It has their ids after `dedup_ids`.
+pub(super) fn covering(dedup_ids: DedupIds, record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
+    let mut context = Context { dedup_ids, ..Context::default() };
+    for version in record.live().filter(|version| is_chosen(version)) {
         version.dots().for_each(|dot| context.history.insert(dot));
         // A retry of the add may have another dot.
         context.dedup_ids.insert(version.request);

@@ -1,9 +1,13 @@
 //! The message kinds of extensions: handlers, senders, and access.
 
+use std::any::type_name;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::message::Kind;
-use crate::message::client::Role;
+use bytes::Bytes;
+
+use super::json;
+use crate::message::client::{ALL_BUCKETS, ErrorKind, RequestError, Role};
+use crate::message::{Kind, Message};
 
 /// The senders that may send a kind of message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +20,7 @@ pub enum Reach {
 }
 
 /// A message as an extension declares it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct Declaration {
     /// The number on the wire.
     pub kind: Kind,
@@ -26,6 +30,31 @@ pub struct Declaration {
     pub reach: Reach,
     /// The role that a client needs, and on which bucket.
     pub needs: (Role, &'static str),
+    /// Encodes a request that a client has sent as JSON.
+    pub request_of_json: fn(&str) -> Result<Bytes, RequestError>,
+    /// Turns an encoded reply into JSON.
+    pub json_of_reply: fn(&[u8]) -> Result<String, RequestError>,
+}
+
+impl Declaration {
+    /// Declares a message for which a client needs the role `write` on all buckets.
+    pub fn of<M: Message>(extension: &'static str, reach: Reach) -> Self {
+        Self {
+            kind: M::KIND,
+            message: type_name::<M>(),
+            extension,
+            reach,
+            needs: (Role::Write, ALL_BUCKETS),
+            request_of_json: json::request::<M>,
+            json_of_reply: json::reply::<M>,
+        }
+    }
+
+    /// The name of the request's type without its modules, by which clients ask with JSON.
+    fn name(&self) -> &'static str {
+        let path = self.message.split('<').next().unwrap_or_default();
+        path.rsplit("::").next().unwrap_or_default()
+    }
 }
 
 /// The kinds handled by the extensions of this node.
@@ -60,6 +89,29 @@ impl Kinds {
 
     pub fn needs(&self, kind: Kind) -> Option<(Role, &'static str)> {
         Some(self.answered.get(&kind)?.needs)
+    }
+
+    /// The request of an extension that clients may send under this name. The error lists the known names.
+    pub fn named(&self, extension: &str, request: &str) -> Result<Declaration, RequestError> {
+        let (mut extensions, mut requests) = (BTreeSet::new(), BTreeSet::new());
+        for own in self.answered.values().filter(|own| own.reach != Reach::Nodes) {
+            extensions.insert(own.extension);
+            if own.extension == extension {
+                if own.name() == request {
+                    return Ok(*own);
+                }
+                requests.insert(own.name());
+            }
+        }
+        let listed = |names: BTreeSet<&str>| Vec::from_iter(names).join(", ");
+        let message = if extensions.is_empty() {
+            format!("unknown extension {extension:.64}: this node has no extension that answers clients")
+        } else if requests.is_empty() {
+            format!("unknown extension {extension:.64}: ask one of {}", listed(extensions))
+        } else {
+            format!("extension {extension} has no request {request:.64}: ask one of {}", listed(requests))
+        };
+        Err(RequestError::Other { kind: ErrorKind::FixRequest, message })
     }
 
     fn reach(&self, kind: Kind) -> Option<Reach> {
@@ -180,7 +232,22 @@ mod tests {
     use super::*;
 
     fn declared(kind: u16, message: &'static str, reach: Reach) -> Declaration {
-        Declaration { kind: Kind(kind), message, extension: "feed", reach, needs: (Role::Write, "*") }
+        Declaration { kind: Kind(kind), message, ..Declaration::of::<crate::message::client::Ping>("feed", reach) }
+    }
+
+    #[test]
+    fn a_client_finds_a_request_by_its_short_name_and_never_one_for_nodes() {
+        let declared = [
+            declared(0x8000, "feed::Gossip", Reach::Nodes),
+            declared(0x8001, "feed::api::Since", Reach::Clients),
+            declared(0x8002, "feed::Page<alloc::string::String>", Reach::Everyone),
+        ];
+        let kinds = Kinds::check(declared, []).unwrap();
+        assert_eq!(kinds.named("feed", "Since").unwrap().kind, Kind(0x8001));
+        let refusal = |kinds: &Kinds, extension, request| kinds.named(extension, request).unwrap_err().to_string();
+        assert_eq!(refusal(&kinds, "feed", "Gossip"), "extension feed has no request Gossip: ask one of Page, Since");
+        assert_eq!(refusal(&kinds, "food", "Since"), "unknown extension food: ask one of feed");
+        assert!(refusal(&Kinds::default(), "feed", "Since").ends_with("no extension that answers clients"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! An extension has a name and kinds of messages, and may consume a change feed. All registrations are checked
 //! before the node starts. A node refuses to start if a message has no handler, or has two handlers.
 
+mod json;
 mod kinds;
 mod quota;
 

@@ -67,6 +67,8 @@ pub enum Cause {
     ExtensionFailed { node: NodeId, extension: String, cause: String },
     /// An extension makes no progress in the change feed that it consumes.
     ExtensionStalled { node: NodeId, extension: String, cause: String },
+    /// An extension makes progress in its change feed, but has not caught up for a minute or more.
+    ExtensionLagging { node: NodeId, extension: String, lag_ms: u64 },
     /// A notice: the nodes run different programs, here with the nodes of each.
     MixedVersions { versions: BTreeMap<String, Vec<NodeId>> },
     /// A notice: a node speaks a cluster version that is not active.
@@ -127,14 +129,15 @@ impl Cause {
             Self::SettingDiffers { setting, values } => format!("the setting {setting} differs: {}", by_node(values)),
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
             Self::CertificateLacksHost { node } => format!("the certificate of {node} lacks the host of its address"),
-            Self::CertificateExpired { node } => {
-                format!("the certificate or the CA of {node} has expired")
-            }
+            Self::CertificateExpired { node } => format!("the certificate or the CA of {node} has expired"),
             Self::WouldNotStart { node, files } => {
                 format!("{node} would not start again: it can't load its {files}")
             }
             Self::ExtensionStalled { node, extension, cause } => {
                 format!("extension {extension} of {node} makes no progress in its feed: {cause}")
+            }
+            Self::ExtensionLagging { node, extension, lag_ms } => {
+                format!("extension {extension} of {node} has been behind its feed for {} s", lag_ms / 1000)
             }
             Self::MixedVersions { versions } => format!("the nodes run mixed versions: {}", by_node(versions)),
             Self::UpgradePending { active, newest } => {
@@ -201,6 +204,7 @@ impl Cause {
             Self::ExtensionStalled { .. } => {
                 "Fix the cause within the feed's retention, or the extension reads all again."
             }
+            Self::ExtensionLagging { .. } => "Wait if it follows an import or a first start; or slow the writers down.",
             Self::MixedVersions { .. } => "Finish the rolling upgrade, or roll it back.",
             Self::UpgradePending { .. } => {
                 "Once all nodes are upgraded, run `cartwheel cluster upgrade`; no rollback follows."

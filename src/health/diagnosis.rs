@@ -7,7 +7,11 @@ use super::observations::{Observations, confirmed_sickness, unreachable_from};
 use crate::failure::Sickness;
 use crate::membership::MemberState;
 use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, StatusDescription};
+use crate::node::NodeId;
 use crate::store::DiskPressure;
+
+/// The lag from which a consumer counts as behind: longer than the catch-up after a failover.
+const EXTENSION_LAG_MS: u64 = 60_000;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
 pub(super) const BLOCKED_MS: u64 = 10_000;
@@ -141,16 +145,24 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     if status.transactions.stuck > 0 {
         causes.push(Cause::StuckTransactions { node, transactions: status.transactions.stuck });
     }
-    causes.extend(status.extensions.iter().cloned().filter_map(
-        |ExtensionStatus { name: extension, state, .. }| match state {
-            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {
-                Some(Cause::ExtensionFailed { node, extension, cause })
-            }
-            ExtensionState::Stalled { cause, .. } => Some(Cause::ExtensionStalled { node, extension, cause }),
-            ExtensionState::Shown(_) | ExtensionState::Silent => None,
-        },
-    ));
+    causes.extend(status.extensions.iter().filter_map(|extension| of_extension(node, extension.clone())));
     causes
+}
+
+fn of_extension(
+    node: NodeId,
+    ExtensionStatus { name: extension, state, lag_ms, .. }: ExtensionStatus,
+) -> Option<Cause> {
+    match state {
+        ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {
+            Some(Cause::ExtensionFailed { node, extension, cause })
+        }
+        ExtensionState::Stalled { cause, .. } => Some(Cause::ExtensionStalled { node, extension, cause }),
+        ExtensionState::Shown(_) | ExtensionState::Silent => {
+            let lag_ms = lag_ms.filter(|lag_ms| *lag_ms >= EXTENSION_LAG_MS)?;
+            Some(Cause::ExtensionLagging { node, extension, lag_ms })
+        }
+    }
 }
 
 /// What is wrong with the certificates and the configuration of a running node.

@@ -283,6 +283,7 @@ fn health_reports_clock_skew_and_failed_extensions_with_their_nodes() {
         name: "expiry".to_owned(),
         restarts: 9,
         state: ExtensionState::Ended { cause: "it panicked".to_owned() },
+        lag_ms: Some(90_000),
     });
     let expected = [
         "the clock of node-2 is 501 ms ahead, over the limit of 500 ms",
@@ -358,10 +359,20 @@ fn members_that_have_outgrown_the_partitions_are_a_notice() {
 }
 
 #[test]
+fn a_consumer_is_a_cause_once_it_has_been_behind_for_a_minute() {
+    let mut world = World::of(3);
+    for (status, lag_ms) in world.statuses.iter_mut().zip([0, 59_999, 60_000]) {
+        let (name, state) = ("index".to_owned(), ExtensionState::Shown(Vec::new()));
+        status.extensions.push(ExtensionStatus { name, restarts: 0, state, lag_ms: Some(lag_ms) });
+    }
+    assert_eq!(world.messages(), ["extension index of node-3 has been behind its feed for 60 s"]);
+}
+
+#[test]
 fn a_member_without_the_extension_of_the_others_is_a_notice() {
     use crate::message::client::{ExtensionState, ExtensionStatus};
     let mut world = World::of(3);
-    let index = ExtensionStatus { name: "index".to_owned(), restarts: 0, state: ExtensionState::Silent };
+    let index = ExtensionStatus { name: "index".to_owned(), restarts: 0, state: ExtensionState::Silent, lag_ms: None };
     world.statuses[..2].iter_mut().for_each(|status| status.extensions.push(index.clone()));
     assert_eq!(world.health().notices, [Cause::ExtensionMissing { node: NodeId(3), extension: index.name }]);
 }

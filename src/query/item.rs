@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::bucket::{Bucket, ValueType};
-use crate::coordination::values_of;
-use crate::crdt::counter;
+use crate::bucket::Bucket;
+use crate::coordination::{observed_of, values_of};
 use crate::message::client::Got;
 use crate::register::Register;
 use crate::time::WallTime;
@@ -26,10 +25,7 @@ pub(super) fn got_of(
     } else {
         record.check_time(now).ok()?;
         // The quorum may be too small to have seen every retry of a write.
-        let mut context = record.context_with_ids();
-        if bucket.value_type == ValueType::Counter {
-            context.observed = Some(counter::observed(&record));
-        }
+        let context = Context { observed: observed_of(&record, bucket.value_type), ..record.context_with_ids() };
         (values_of(&record, bucket.value_type, now), context, None)
     };
     let context = if values.is_empty() { Bytes::new() } else { context.seal(secret, bucket.id, key) };

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::reply::{RecordReply, ReplicaError, Summary};
 use crate::bucket::ValueType;
+use crate::crdt::map::{self, FieldChange};
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
 use crate::message::client::{Condition, RequestError};
@@ -217,20 +218,24 @@ pub struct Terms {
     pub update: Option<Update>,
     /// The distinct elements of an add.
     pub elements: Vec<Bytes>,
+    /// The changes of a map's distinct fields.
+    pub fields: Vec<(String, FieldChange)>,
     pub value_type: ValueType,
-    /// The result of the read that precedes a conditional write, an add or an increment.
+    /// The result of the read that precedes a conditional write, an add, an increment or the update of a map.
     pub found: Record,
     /// Set if a disk or quota is full: the write is then refused if it needs space.
     pub out_of_space: Option<OutOfSpace>,
 }
 
-/// An operation on a set or a counter.
+/// An operation on a set, a counter or a map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
     Add,
     Increment(i64),
     /// Merges the encoded increments that are the write's value.
     MergeIncrements,
+    /// Removes the fields of a map that the write's context covers, and changes other fields.
+    Fields,
 }
 
 /// What a write tells its client besides the context.
@@ -248,7 +253,20 @@ impl ClientWrite {
     }
 
     pub fn is_update(&self) -> bool {
-        self.terms.as_ref().is_some_and(|terms| matches!(terms.update, Some(Update::Add | Update::Increment(_))))
+        self.terms
+            .as_ref()
+            .is_some_and(|terms| matches!(terms.update, Some(Update::Add | Update::Increment(_) | Update::Fields)))
+    }
+
+    /// The bytes of the value, the elements or the values of fields.
+    pub fn values_len(&self) -> usize {
+        let mut len = self.value.iter().map(|(value, _)| value).chain(self.elements()).map(Bytes::len).sum();
+        for (_, change) in self.terms.iter().flat_map(|terms| &terms.fields) {
+            if let FieldChange::Set(value) = change {
+                len += value.len();
+            }
+        }
+        len
     }
 
     /// The elements of an add.
@@ -259,6 +277,15 @@ impl ClientWrite {
     /// Whether the write is a delete in a bucket of this type.
     pub fn deletes_from(&self, value_type: ValueType) -> bool {
         self.value.is_none() && self.terms.as_ref().is_some_and(|terms| terms.value_type == value_type)
+    }
+
+    /// Whether the read before a remove from a set or a map has found an earlier attempt of that remove.
+    pub fn is_known_remove(&self) -> bool {
+        match self.terms.as_ref().map(|terms| terms.value_type) {
+            Some(ValueType::Set) => self.value.is_none() && self.context.dedup_ids.contains(self.request),
+            Some(ValueType::Map) => map::has_observed_request(&self.context, self.request),
+            _ => false,
+        }
     }
 
     /// Whether the write deletes only the values that its context covers.

@@ -1,4 +1,4 @@
-//! Client writes to sets and counters, and the results of writes (REPLICATION.md, "Sets and counters").
+//! Client writes to sets, counters and maps, and the results of writes (REPLICATION.md, "Sets, counters and maps").
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -12,9 +12,10 @@ use super::mint::Mint;
 use super::write::Written;
 use crate::bucket::ValueType;
 use crate::crdt::counter::{self, Increment};
+use crate::crdt::map::{self, FieldChange};
 use crate::crdt::set;
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::CONTEXT_LEN_MAX;
+use crate::limits::{CONTEXT_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::Message;
 use crate::message::client::{Put, RequestError};
 use crate::version::RequestId;
@@ -71,17 +72,62 @@ pub(super) fn change_counter(
         (Some((value, _)), _) => {
             let has_room = record.values_len() + value.len() <= COUNTER_LEN_MAX;
             let dot = has_room.then(|| counter::merge(&mut record, value, expires_ms, owner)).flatten();
-            dot.ok_or_else(|| RequestError::Malformed {
-                kind: Put::KIND.0,
-                cause: format!(
-                    "{} bytes are no increments of a lost node, or take the counter over {COUNTER_LEN_MAX}",
-                    value.len()
-                ),
-            })?
+            dot.ok_or_else(|| no_increments(value, COUNTER_LEN_MAX))?
         }
     };
     context.history.insert(dot);
     Ok(Written { record, dot: Some(dot), stamp: Stamp::ZERO, context, dedup_ids_dropped: 0 })
+}
+
+fn no_increments(value: &[u8], len_max: usize) -> RequestError {
+    let cause = format!("{} bytes are no increments of a lost node, or take the key over {len_max}", value.len());
+    RequestError::Malformed { kind: Put::KIND.0, cause }
+}
+
+/// Applies an update, a merge of increments, or a delete to a map.
+pub(super) fn change_map(
+    mut record: Record,
+    (write, terms): (&ClientWrite, &Terms),
+    mint: &mut Mint,
+    ours: &Processed<'_>,
+) -> Result<Written, RequestError> {
+    // A later field may refuse the update, and a refused write mints no dot.
+    let mut tentative = mint.clone();
+    let owner = &mut CounterOwner { mint: &mut tentative, ours };
+    let dot = match (&write.value, terms.update) {
+        (Some((value, _)), Some(Update::MergeIncrements)) => {
+            let has_room = record.values_len() + value.len() <= RECORD_LEN_MAX;
+            let dot = has_room.then(|| map::merge(&mut record, value, terms.expires_ms, owner)).flatten();
+            dot.ok_or_else(|| no_increments(value, RECORD_LEN_MAX))?
+        }
+        _ => map_update(write, terms).apply(&mut record, owner)?,
+    };
+    *mint = tentative;
+    let mut context = Context::default();
+    context.history.insert(dot);
+    Ok(Written { record, dot: Some(dot), stamp: Stamp::ZERO, context, dedup_ids_dropped: 0 })
+}
+
+/// Marks the values that an earlier attempt of a map's update has set as repeated.
+pub(super) fn mark_fields_repeated(record: &mut Record, write: &ClientWrite) {
+    if let Some(terms) = write.terms.as_deref().filter(|_| write.repeated) {
+        map_update(write, terms).version_ids().for_each(|id| record.mark_repeated(id));
+    }
+}
+
+fn map_update<'a>(write: &'a ClientWrite, terms: &'a Terms) -> map::Update<'a> {
+    map::Update {
+        removed: &write.context,
+        changes: &terms.fields,
+        request: write.request,
+        repeated: write.repeated,
+        issued: write.issued,
+        wall: write.now,
+        now: terms.now,
+        expires_ms: terms.expires_ms,
+        found: &terms.found,
+        fields_max: write.siblings_max as usize,
+    }
 }
 
 /// The request id of one element's version.
@@ -97,6 +143,7 @@ pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
         context: Context::default(),
         terms: Some(Box::new(Terms {
             elements: Vec::new(),
+            fields: Vec::new(),
             condition: None,
             found: Record::new(),
             out_of_space: None,
@@ -133,13 +180,14 @@ pub(super) fn check_room(
     check(&known)
 }
 
-/// For a delete, the number of visible values or set elements in the record; zero for any other write.
+/// For a delete, the number of visible values, set elements or map fields in the record; zero for any other write.
 pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
     match write.terms.as_ref().map_or(ValueType::Bytes, |terms| terms.value_type) {
         _ if write.value.is_some() => 0,
         ValueType::Bytes => record.visible(write.time).count(),
         ValueType::Set => set::elements(record, write.time).len(),
         ValueType::Counter => counter::total(record, write.time).is_some().into(),
+        ValueType::Map => map::fields(record, write.time).len(),
     }
 }
 
@@ -156,12 +204,25 @@ pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record)
 
 /// The total after an increment, with the increments that only the read has found.
 pub(super) fn total(write: &ClientWrite, written: &Record) -> Option<i64> {
-    let terms = write.terms.as_ref().filter(|terms| matches!(terms.update, Some(Update::Increment(_))))?;
-    let mut record = written.clone();
-    if !failpoints::is_planted(PlantedBug::ReportLocalTotal) {
-        record.merge(&terms.found, ConflictRule::Siblings);
-    }
-    let total = counter::total(&record, terms.now).unwrap_or(0);
+    let terms = write.terms.as_ref()?;
+    let total = match terms.update? {
+        Update::Increment(_) => {
+            let mut record = written.clone();
+            if !failpoints::is_planted(PlantedBug::ReportLocalTotal) {
+                record.merge(&terms.found, ConflictRule::Siblings);
+            }
+            counter::total(&record, terms.now)
+        }
+        Update::Fields => {
+            let mut counters = terms.fields.iter().filter(|(_, change)| matches!(change, FieldChange::Increment(_)));
+            let (Some((name, _)), None) = (counters.next(), counters.next()) else {
+                return None;
+            };
+            map::total(name, [written, &terms.found], terms.now)
+        }
+        Update::Add | Update::MergeIncrements => return None,
+    };
+    let total = total.unwrap_or(0);
     Some(i64::try_from(total).unwrap_or(if total < 0 { i64::MIN } else { i64::MAX }))
 }
 

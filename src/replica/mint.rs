@@ -7,7 +7,7 @@ use crate::version::{ContextError, Dot, GenerationTag, History, Origin};
 
 /// The shard's origin and its counter. The counter lives in memory only, so every restart of the shard draws a new
 /// origin.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Mint {
     origin: Origin,
     counter: u64,

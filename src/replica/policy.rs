@@ -433,19 +433,25 @@ impl Policy {
         &mut self,
         command: &Command<A>,
         write: &ClientWrite,
-        existing: Record,
+        mut existing: Record,
         ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
         self.mint.check(&write.context.history)?;
         if let Some(earlier) = self.earlier_attempt(&existing, write, command) {
+            data_types::mark_fields_repeated(&mut existing, write);
             return Ok((write::repeat(existing, write, earlier), true));
         }
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
         condition::check(write, &existing, command.rule)?;
-        let written = match write.terms.as_deref().filter(|terms| terms.value_type == ValueType::Counter) {
-            Some(terms) => Ok(data_types::change_counter(existing, (write, terms), mint, ours)?),
-            None => {
+        let written = match write.terms.as_deref() {
+            Some(terms) if terms.value_type == ValueType::Counter => {
+                Ok(data_types::change_counter(existing, (write, terms), mint, ours)?)
+            }
+            Some(terms) if terms.value_type == ValueType::Map => {
+                Ok(data_types::change_map(existing, (write, terms), mint, ours)?)
+            }
+            _ => {
                 let write = data_types::resolved(write, &existing, ours)?;
                 write::apply(existing, &write, command.rule, || mint.next())
             }
@@ -478,8 +484,7 @@ impl Policy {
             Some((_, stamp)) if command.rule == ConflictRule::Lww && is_restamped(write, stamp) => None,
             Some((dot, stamp)) => Some(Earlier::Known(dot, stamp)),
             None => {
-                let is_known_remove = write.deletes_from(ValueType::Set) && write.context.dedup_ids.contains(request);
-                let replaced = existing.dedup_ids().contains(request) || is_known_remove;
+                let replaced = existing.dedup_ids().contains(request) || write.is_known_remove();
                 replaced.then_some(Earlier::Replaced)
             }
         }

@@ -15,9 +15,10 @@ use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{DedupIds, History, SecretDigest, Stamp};
+use crate::bucket::{Bucket, ValueType};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
-use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
+use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN, MAP_CONTEXT_LEN_MAX};
 use crate::message::messagepack::Malformed;
 use crate::node::ClusterId;
 use crate::version::ContextError;
@@ -38,7 +39,7 @@ pub struct Context {
     /// The set holds the dedup ids that the client has read, and the ids of the retried writes that the context covers.
     /// After a read of a buffered bucket or of too few owners, the set also holds the ids of all other values read.
     pub dedup_ids: DedupIds,
-    /// For a counter, how far the client has seen each run of increments, which dots can't express.
+    /// For a counter or a map, how far the client has seen each run of increments, which dots can't express.
     pub observed: Option<Bytes>,
 }
 
@@ -109,12 +110,28 @@ impl Context {
 
     /// Verifies and decodes a context. Empty bytes are the empty context.
     pub fn open(bytes: &[u8], secret: &ContextSecret, bucket: BucketId, key: &[u8]) -> Result<Self, ContextError> {
+        Self::open_within(CONTEXT_LEN_MAX, bytes, secret, bucket, key)
+    }
+
+    /// Like [`open`](Self::open), with the limit of length for the type of the bucket.
+    pub fn open_in(bucket: &Bucket, bytes: &[u8], secret: &ContextSecret, key: &[u8]) -> Result<Self, ContextError> {
+        let len_max = if bucket.value_type == ValueType::Map { MAP_CONTEXT_LEN_MAX } else { CONTEXT_LEN_MAX };
+        Self::open_within(len_max, bytes, secret, bucket.id, key)
+    }
+
+    fn open_within(
+        len_max: usize,
+        bytes: &[u8],
+        secret: &ContextSecret,
+        bucket: BucketId,
+        key: &[u8],
+    ) -> Result<Self, ContextError> {
         let len = bytes.len();
         match len {
             0 => return Ok(Self::default()),
             1..BODY_AT => return Err(ContextError::TooShort { len: len as u64 }),
-            BODY_AT..=CONTEXT_LEN_MAX => {}
-            _ => return Err(ContextError::too_long(len)),
+            _ if len > len_max => return Err(ContextError::too_long(len)),
+            _ => {}
         }
         if bytes[0] != FORMAT {
             return Err(ContextError::UnknownFormat { format: bytes[0] });

@@ -145,7 +145,7 @@ impl DedupIds {
 
     /// Encodes the ids, eight bytes each. If any ids are pinned, a leading byte counts the unpinned ids, and the pinned
     /// ids come last.
-    pub(super) fn to_bytes(&self) -> Vec<u8> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.encoded_len());
         if !self.retried.is_empty() {
             bytes.push(self.len as u8);
@@ -156,7 +156,7 @@ impl DedupIds {
     }
 
     /// Decodes ids; `None` if the length is invalid.
-    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         if bytes.len().is_multiple_of(SHORT_ID_LEN) {
             return Self::from_ids(bytes);
         }

@@ -56,6 +56,14 @@ impl Record {
         Losses { values: 0, dedup_ids }
     }
 
+    /// Like [`replace`](Self::replace) with siblings, but keeps all resets of counters.
+    pub fn replace_values(&mut self, context: &Context, own: RequestId) {
+        let resets = Vec::from_iter(self.versions.extract_if(.., |version| matches!(version.value, Value::Reset(_))));
+        self.replace(context, own, ConflictRule::Siblings);
+        self.versions.extend(resets);
+        self.sort();
+    }
+
     /// Drops the versions that another replica has processed but no longer holds, since that replica has replaced them.
     /// Returns whether any version was dropped. The dots of dropped versions stay in the history.
     pub fn drop_obsolete(&mut self, other: &Self, has_processed: impl Fn(Dot) -> bool) -> bool {

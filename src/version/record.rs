@@ -88,6 +88,23 @@ impl Version {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
+    /// The bytes of the value or of the reset.
+    pub fn contents(&self) -> &[u8] {
+        match &self.value {
+            Value::Live { bytes, .. } | Value::Reset(bytes) => bytes,
+            Value::Tombstone => &[],
+        }
+    }
+
+    /// The version with other [`contents`](Self::contents).
+    #[must_use]
+    pub fn with_contents(mut self, change: impl FnOnce(&Bytes) -> Bytes) -> Self {
+        if let Value::Live { bytes, .. } | Value::Reset(bytes) = &mut self.value {
+            *bytes = change(bytes);
+        }
+        self
+    }
 }
 
 /// A live value, or the tombstone of a last-writer-wins delete, which has to outlive older writes.
@@ -275,6 +292,25 @@ impl Record {
     pub fn restricted_to(&self, keeps: impl Fn(&Version) -> bool) -> Self {
         let versions = self.versions.iter().filter(|version| keeps(version)).cloned().collect();
         Self { history: self.history.clone(), versions, dedup_ids: self.dedup_ids.clone() }
+    }
+
+    /// A record only for reading the values of these versions: it has no history.
+    pub fn of_versions(versions: Vec<Version>) -> Self {
+        Self { versions, ..Self::default() }
+    }
+
+    /// Lets `change` work on the versions whose contents begin with a prefix, as on a record of their own without that
+    /// prefix. The part shares the history and the dedup ids of the whole record.
+    pub fn change_part<T>(&mut self, prefix: &[u8], change: impl FnOnce(&mut Self) -> T) -> T {
+        let of_part = self.versions.extract_if(.., |version| version.contents().starts_with(prefix));
+        let part = of_part.map(|version| version.with_contents(|bytes| bytes.slice(prefix.len()..))).collect();
+        let others = std::mem::replace(&mut self.versions, part);
+        let result = change(self);
+        for version in std::mem::replace(&mut self.versions, others) {
+            self.versions.push(version.with_contents(|bytes| [prefix, bytes].concat().into()));
+        }
+        self.sort();
+        result
     }
 
     /// Whether this record has replaced a version that another record still holds.

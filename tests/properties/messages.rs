@@ -71,8 +71,11 @@ fn a_decoding_error_does_not_echo_a_large_input() {
     let megabytes = "x".repeat(4 << 20);
     let body = [&[0xdb, 0, 0x40, 0, 0], megabytes.as_bytes()].concat();
     for example in examples::all() {
-        let refused = (example.recode)(example.kind, &body).unwrap_err();
-        assert!(refused.to_string().len() < 400, "{}", example.kind);
+        match (example.recode)(example.kind, &body) {
+            Err(refused) => assert!(refused.to_string().len() < 400, "{}", example.kind),
+            // The reply of an extension is any text.
+            Ok(_) => assert_eq!(example.kind.entry().map(|entry| entry.reply), Some("String")),
+        }
     }
 }
 

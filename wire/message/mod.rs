@@ -19,7 +19,7 @@ use hello::{Hello, Welcome};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::client::{UserChange, UserDescription, UserList};
+use self::client::{AskExtension, UserChange, UserDescription, UserList};
 use crate::layout::EpochRecord;
 
 pub(crate) use codec::short_list;

@@ -16,6 +16,7 @@ macro_rules! with_messages {
         $then! {
             clients {
                 1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                12 AskExtension => String: Client Cold Map Write OfExtension 3;
                 13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup 3;
                 14 Erase => Erasure: Client Cold Map Write Admin 3;
                 15 SlowRequests => SlowRequestsDescription: Anyone Cold Map Read Monitor 3;
@@ -241,6 +242,8 @@ pub enum Permission {
     Write,
     /// Each item of the message needs a role on its own bucket: `write` if it changes its key, and otherwise `read`.
     OfItems,
+    /// The message needs the role that an extension names for the request in the message.
+    OfExtension,
     Backup,
     Admin,
     /// A node that joins, or an admin.

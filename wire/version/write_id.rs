@@ -26,6 +26,13 @@ pub fn of_put(mut given: RequestId, put: &Put) -> RequestId {
             given = with_condition(given, version.map(Condition::Version).as_ref());
             parts.push(calls);
         }
+        // The context of the removal is left out, as for a remove from a set.
+        Operation::UpdateMap(update) => {
+            parts.extend(update.values.iter().flat_map(|(name, value)| [name.as_bytes(), value]));
+            for (name, delta) in &update.increments {
+                given = hashed(given, &[name.as_bytes(), &delta.to_be_bytes()]);
+            }
+        }
         Operation::Increment(delta) => given = hashed(given, &[&delta.to_be_bytes()]),
         Operation::IncrementWithin { delta, bound } => {
             given = hashed(given, &[&delta.to_be_bytes(), &bound.to_be_bytes()])
@@ -40,7 +47,7 @@ pub fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
     hashed(with_condition(given, delete.condition.as_ref()), &parts)
 }
 
-/// Derives the request id of a remove from a set. Its context is left out, since each attempt of a caller reads anew.
+/// Derives the request id of a remove from a set or a map. Its context is left out, since each attempt of a caller reads anew.
 pub fn of_remove(given: RequestId, bucket: &str, key: &[u8], elements: &[Bytes]) -> RequestId {
     let elements = elements.iter().map(|element| &element[..]);
     hashed(given, &Vec::from_iter([bucket.as_bytes(), key].into_iter().chain(elements).chain([&b"remove"[..]])))

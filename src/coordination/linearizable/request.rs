@@ -333,6 +333,7 @@ fn change_of(put: &Put, bucket: &Arc<Bucket>, redis: Option<&Arc<dyn PortRules>>
             Ok(Change::Port(Arc::new(PortWrite { port, key, body, usage: WriteUse::Write, request: put.request })))
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
+        client::Operation::UpdateMap(_) => Err(wrong_type(bucket, "on fields")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),
         client::Operation::TransactionStep(_) => Err(written_only_by_nodes(bucket)),
         client::Operation::WriteItem { .. } => Err(not_a_table(bucket)),

@@ -22,7 +22,8 @@ pub fn examples() -> Vec<Example> {
         request("last writer wins, buffered", BucketCreate { bucket: carts(), request: 4711 }),
         reply::<BucketCreate>("created", described(carts())),
         request("linearizable", BucketCreate { bucket: linearizable(), request: 4712 }),
-        request("all", BucketList {}),
+        request("all", BucketList { with_maps: false }),
+        request("with maps", BucketList::ALL),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
         request("an update of every field", change(BucketEdit::Update(update()))),
         request("a Redis atomicity", change(BucketEdit::Update(atomic))),
@@ -101,6 +102,7 @@ fn update() -> BucketUpdate {
         rate_limit: Some(500),
         redis_database: Some(DatabaseEdit::Set(2)),
         redis_atomicity: None,
+        ttl_delay_ms: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cartwheel::bucket::ValueType;
 use cartwheel::message::client::{
-    Condition, Delete, Expiry, Get, Operation, Part, Put, PutDone, RequestError, Scan, Scanned, Store,
+    Condition, Delete, Expiry, Get, MapUpdate, Operation, Part, Put, PutDone, RequestError, Scan, Scanned, Store,
 };
 
 use super::data::{delete, get, put};
@@ -49,6 +49,14 @@ fn updates() -> Vec<Example> {
         request("subtract from a counter", of(Operation::Increment(-3))),
         reply::<Put>("the total", PutDone { total: Some(-3), ..done }),
         request("the context alone", Get { part: Some(Part::Head), ..get() }),
+        request(
+            "update a map",
+            of(Operation::UpdateMap(MapUpdate {
+                values: vec![("note".to_owned(), "ring twice".into())],
+                increments: vec![("milk".to_owned(), 2)],
+                removed: "context".into(),
+            })),
+        ),
         request("two elements", Get { part: Some(Part::Elements(elements())), ..get() }),
     ]
 }

@@ -7,7 +7,7 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
-    BucketUsage, ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
+    AskExtension, BucketUsage, ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
     FoundingDescription, Hints, HintsDescription, HintsForOwner, LargeCollection, Locate, Located, MemberDescription,
     PeerRepair, PeerStatus, RedisStatus, Repair, RepairDescription, RepairNow, Ring, RingDescription, ShardStatus,
     SliceProof, Status, StatusDescription,
@@ -33,6 +33,9 @@ pub fn examples() -> Vec<Example> {
         reply::<Status>("one shard, one peer, two extensions, one of which did not answer", status()),
         reply::<Status>("with transactions", StatusDescription { transactions: transactions(), ..status() }),
         reply::<Status>("with notices of the Redis port", StatusDescription { redis: redis(), ..status() }),
+        reply::<Status>("with the lag of a consumer", StatusDescription { extensions: vec![lagging()], ..status() }),
+        request("with one field", ask_extension()),
+        reply::<AskExtension>("as JSON", r#"{"total":42}"#.to_owned()),
         request("of the node that is asked", Hints {}),
         reply::<Hints>("a node that counts them", hints(None, vec![])),
         reply::<Hints>("one owner that gets its writes", hints(Some(1200), vec![hints_for_owner()])),
@@ -240,8 +243,17 @@ fn outcomes(first: u64) -> OutcomeCounters {
     }
 }
 
+fn ask_extension() -> AskExtension {
+    let json = r#"{"customer":"ada"}"#.to_owned();
+    AskExtension { extension: "aggregate".to_owned(), request: "TotalOf".to_owned(), json }
+}
+
+fn lagging() -> ExtensionStatus {
+    ExtensionStatus { lag_ms: Some(61_000), ..extension("aggregate", shown(Vec::new())) }
+}
+
 fn extension(name: &str, state: ExtensionState) -> ExtensionStatus {
-    ExtensionStatus { name: name.to_owned(), restarts: 2, state }
+    ExtensionStatus { name: name.to_owned(), restarts: 2, state, lag_ms: None }
 }
 
 fn shown(values: Vec<(&str, &str)>) -> ExtensionState {

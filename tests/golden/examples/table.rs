@@ -112,6 +112,7 @@ pub fn schema() -> TableSchema {
         created_ms: 1_700_000_000_000,
         revision: 1,
         is_protected: true,
+        ttl_delay_ms: 0,
         settings: "{}".to_owned(),
     }
 }

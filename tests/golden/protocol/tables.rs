@@ -8,6 +8,7 @@ use cartwheel::limits::{
     VALUE_LEN_MAX,
 };
 use cartwheel::limits::{ELEMENTS_MAX, QUERY_PAGE_BYTES, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
+use cartwheel::limits::{FIELD_NAME_LEN_MAX, MAP_CONTEXT_LEN_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Permission, Sender, TABLE, decode_value};
 
@@ -26,6 +27,7 @@ fn the_documented_message_kinds_match_the_code() {
         };
         let permission = match entry.permission {
             Permission::OfItems => "per item".to_owned(),
+            Permission::OfExtension => "per extension".to_owned(),
             permission => format!("{permission:?}").to_lowercase(),
         };
         let kind = entry.kind.0.to_string();
@@ -102,6 +104,8 @@ fn the_documented_limits_match_the_code() {
         VALUE_LEN_CEILING,
         ATTRIBUTES_LEN_MAX,
         CONTEXT_LEN_MAX,
+        MAP_CONTEXT_LEN_MAX,
+        FIELD_NAME_LEN_MAX,
         SIBLINGS_MAX,
         SIBLINGS_CEILING,
         RECORD_LEN_MAX,

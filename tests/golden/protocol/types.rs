@@ -17,9 +17,9 @@ use cartwheel::message::client::{
     AccessKey, BucketQuorums, KeyspaceDescription, KeyspaceOwners, LaggingIndexes, ReplicationChange,
 };
 use cartwheel::message::client::{
-    BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, LargeKey,
-    MemberStatus, MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest, SlowRequests,
-    SlowRequestsDescription, Survey, TlsStatus,
+    AskExtension, BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription,
+    LargeKey, MemberStatus, MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest,
+    SlowRequests, SlowRequestsDescription, Survey, TlsStatus,
 };
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
@@ -39,7 +39,7 @@ use cartwheel::message::client::{
     PlannedUpdate, Queried, QueriedItem, Query, RedisStatus, Transact, TransactItem, Transacted,
 };
 use cartwheel::message::client::{
-    ClusterUpgrade, Event, EventKind, Expiry, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
+    ClusterUpgrade, Event, EventKind, Expiry, MapUpdate, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -151,12 +151,12 @@ fn others() -> Vec<(&'static str, Shape)> {
         SliceWrite,
         SliceWritten
     ];
-    shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
+    shapes.extend(shapes![ClusterUpgrade, Store, MapUpdate, Grant, Login, UserChange, UserDescription, UserList]);
     shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription, LargeKey]);
     shapes.extend(shapes![SlowRequests, SlowRequestsDescription, SlowRequest, RequestCosts]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
-    shapes.extend(shapes![Growth, Ping, Pong]);
+    shapes.extend(shapes![AskExtension, Growth, Ping, Pong]);
     shapes.extend(shapes![Query, Queried, QueriedItem]);
     shapes.extend(shapes![Transact, TransactItem, Transacted, ItemResult, GetSnapshot, BucketKey, GotSnapshot]);
     shapes.extend(shapes![PlannedUpdate, RedisStatus, LargeCollection]);
@@ -323,6 +323,7 @@ pub fn written(of: &str) -> String {
     let of = of.replace(' ', "");
     match of.strip_prefix("Vec<") {
         Some(items) => format!("array of {}", items.trim_end_matches('>')),
+        None if of == "String" => "str".to_owned(),
         None => of,
     }
 }

@@ -21,7 +21,15 @@ pub struct BucketCreate {
 
 /// Requests all buckets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketList {}
+pub struct BucketList {
+    /// Whether the reply may have buckets of maps, whose type a client before 1.2 can't decode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub with_maps: bool,
+}
+
+impl BucketList {
+    pub const ALL: Self = Self { with_maps: true };
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -80,6 +88,9 @@ pub struct BucketUpdate {
     pub redis_database: Option<DatabaseEdit>,
     #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
     pub redis_atomicity: Option<RedisAtomicity>,
+    /// Only for a table: [`TableSchema::ttl_delay_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub ttl_delay_ms: Option<u64>,
 }
 
 /// A change of the number by which Redis clients select a bucket.
@@ -94,7 +105,7 @@ pub enum DatabaseEdit {
 impl BucketUpdate {
     /// The updated policy, which is not checked yet.
     pub fn applied_to(self, bucket: &Bucket) -> Bucket {
-        Bucket {
+        let updated = Bucket {
             r: self.r.unwrap_or(bucket.r),
             w: self.w.unwrap_or(bucket.w),
             pr: self.pr.unwrap_or(bucket.pr),
@@ -117,7 +128,13 @@ impl BucketUpdate {
             redis_atomicity: self.redis_atomicity.unwrap_or(bucket.redis_atomicity),
             ..bucket.clone()
         }
-        .resolved()
+        .resolved();
+        match (&bucket.table, self.ttl_delay_ms) {
+            (Some(schema), Some(delay_ms)) if delay_ms != schema.ttl_delay_ms => {
+                updated.with_schema(Arc::new(schema.with_ttl_delay(delay_ms)))
+            }
+            _ => updated,
+        }
     }
 
     /// Whether the update gives r, w, pr, pw or dw.

@@ -68,7 +68,8 @@ pub enum Part {
     /// The context, and for each value only its expiry. A write with that context replaces all values.
     Head,
     /// Those of 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements that a set has. The context covers only their
-    /// adds, so a [`Delete`] with it removes the elements, and takes no later add however often it is sent.
+    /// adds, so a [`Delete`] with it removes the elements, and takes no later add however often it is sent. In a map, the
+    /// elements are the names of fields.
     Elements(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
     /// All values, as an event of a watch has them: a majority of the owners holds them, whatever the bucket's quorums.
     Settled,
@@ -89,7 +90,8 @@ pub struct Sibling {
 }
 
 /// The values of a key: none if the key does not exist, several if the key has siblings. The values of a set are its
-/// elements in byte order, and the one value of a counter is its total as decimal text.
+/// elements in byte order, and the one value of a counter is its total as decimal text. The values of a map are its
+/// fields in the order of their names: see [`FieldType`](crate::map::FieldType).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Got {
@@ -146,6 +148,23 @@ pub enum Operation {
     /// An encoded write of an item of a DynamoDB table. `is_retry` says that an earlier attempt, whose stamp is unknown,
     /// may have been applied.
     WriteItem { write: Bytes, is_retry: bool },
+    /// Changes the fields of a map: all of them, or none.
+    UpdateMap(MapUpdate),
+}
+
+/// A removal, and then 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) changes of distinct fields of a map. An update
+/// with an increment is never applied twice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct MapUpdate {
+    /// The fields to set, with their values.
+    #[serde(deserialize_with = "crate::message::short_list")]
+    pub values: Vec<(String, Bytes)>,
+    /// The counters to increment, with the numbers to add.
+    #[serde(deserialize_with = "crate::message::short_list")]
+    pub increments: Vec<(String, i64)>,
+    /// The context of a get of the fields to remove; empty to remove none.
+    pub removed: Bytes,
 }
 
 /// A value, and the values that it replaces.
@@ -167,6 +186,16 @@ impl Operation {
         Self::Store(Store { value, context, ..Store::default() })
     }
 
+    /// Whether concurrent attempts of the operation merge into one write, in every kind of bucket.
+    pub fn is_idempotent(&self) -> bool {
+        match self {
+            Self::Store(store) => store.condition.is_none(),
+            Self::Add(_) => true,
+            Self::UpdateMap(update) => update.increments.is_empty(),
+            _ => false,
+        }
+    }
+
     /// The bytes of values, attributes and context.
     pub fn bytes(&self) -> usize {
         match self {
@@ -176,6 +205,11 @@ impl Operation {
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
             Self::Increment(_) | Self::IncrementWithin { .. } => 0,
             Self::WriteItem { write, .. } => write.len(),
+            Self::UpdateMap(MapUpdate { values, increments, removed }) => {
+                let values_len: usize = values.iter().map(|(name, value)| name.len() + value.len()).sum();
+                let names_len: usize = increments.iter().map(|(name, _)| name.len()).sum();
+                values_len + names_len + removed.len()
+            }
             Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } | Self::TransactionStep(bytes) => {
                 bytes.len()
             }
@@ -183,7 +217,7 @@ impl Operation {
     }
 }
 
-/// When a value, the added elements or a new counter expire.
+/// When a value, the added elements, the fields that are set or a new counter expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expiry {
     Never,
@@ -240,8 +274,8 @@ pub struct PutDone {
     /// How many elements of an add the set had already, as a read quorum saw it.
     #[serde(default)]
     pub found: u32,
-    /// The total after an increment, as a read quorum saw it; capped at the range of 64 bits. After
-    /// [`Operation::Commands`], the size of a collection that is near its limit.
+    /// The total after an increment, or after the only increment of a map's update, as a read quorum saw it; capped at
+    /// the range of 64 bits. After [`Operation::Commands`], the size of a collection that is near its limit.
     #[serde(default)]
     pub total: Option<i64>,
     /// In a linearizable bucket, the new version, which is above all earlier versions of the key.
@@ -316,7 +350,7 @@ pub struct Outcomes<T> {
     pub items: Vec<Result<T, RequestError>>,
 }
 
-extensible!(Refused: QuorumOptions, Get, Put, Store, Delete, GetBatch, PutBatch, DeleteBatch);
+extensible!(Refused: QuorumOptions, Get, Put, Store, MapUpdate, Delete, GetBatch, PutBatch, DeleteBatch);
 extensible!(Skipped: Sibling, Got, PutDone, Deleted);
 
 /// A batch of any kind whose items are counted, and not decoded.

@@ -2,10 +2,10 @@
 
 use super::watch::Watch;
 use super::{
-    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase, Get, GetBatch, GetSnapshot,
-    JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put,
-    PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite,
-    Tombstone, Transact, UserChange,
+    AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase, Get, GetBatch,
+    GetSnapshot, JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate,
+    MemberChange, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves,
+    SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -15,6 +15,11 @@ impl RequestError {
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
         match kind {
+            // An extension's handler may return any other error too.
+            AskExtension::KIND => {
+                matches!(self, Self::NotServing { .. } | Self::CallLost { .. } | Self::AnswerTooLarge { .. })
+                    || self.is_general_error_of(kind)
+            }
             // It creates buckets and users.
             RestoreBegin::KIND => {
                 self.is_general_error_of(BucketCreate::KIND) || self.is_general_error_of(UserChange::KIND)

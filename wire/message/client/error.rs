@@ -310,7 +310,7 @@ pub enum RequestError {
         total: String,
         delta: i64,
     },
-    /// The set has reached its limit of elements or bytes.
+    /// The set or map has reached its limit of elements, fields or bytes.
     #[error(
         "the set would have {elements} elements (limit {elements_max}) and {bytes} bytes (limit {bytes_max}): remove some"
     )]

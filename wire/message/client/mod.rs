@@ -8,6 +8,7 @@ mod endings;
 mod error;
 mod error_kind;
 mod explain;
+mod extension;
 mod item_failure;
 mod jobs;
 mod list;
@@ -33,12 +34,13 @@ pub use cluster::{
 };
 pub use data::ClientReply;
 pub use data::{
-    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Expiry, Get, GetBatch, Got, Operation, Outcomes, Part, Put,
-    PutBatch, PutDone, QuorumOptions, Sibling, Store,
+    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Expiry, Get, GetBatch, Got, MapUpdate, Operation, Outcomes,
+    Part, Put, PutBatch, PutDone, QuorumOptions, Sibling, Store,
 };
 pub use error::RequestError;
 pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
+pub use extension::AskExtension;
 pub use item_failure::ItemFailure;
 pub use jobs::{Erase, Erasure, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed, Scan, Scanned};

@@ -226,6 +226,10 @@ pub struct ExtensionStatus {
     /// Restarts since the node started.
     pub restarts: u64,
     pub state: ExtensionState,
+    /// For how long the slowest share of the consumed change feed has been behind at this node; `None` if the extension
+    /// consumes no feed.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub lag_ms: Option<u64>,
 }
 
 /// State of an extension.
