@@ -9,7 +9,7 @@ use cartwheel::message::client::Sibling;
 use cartwheel::time::WallTime;
 use cartwheel::version::Record;
 use cartwheel::version::{Attributes, Version};
-use cartwheel_client::{Add, Increment};
+use cartwheel_client::{Add, FieldType, Increment, Map, MapUpdate};
 use cartwheel_client::{Bucket, Client, Put, Value};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,6 +71,26 @@ impl ItemValue {
     /// The add of this element to a set.
     pub fn add_to(self, bucket: &Bucket, key: &[u8]) -> Add {
         expiring!(bucket.set(key).add(self.bytes), self.expires_ms)
+    }
+
+    /// The type and the name of this field of a map; `None` if the value is no field.
+    pub fn field(&self) -> Option<(FieldType, &str)> {
+        FieldType::of(&self.attributes)
+    }
+
+    /// The updates that add this field to a map that lacks it: one, or several increments for a total beyond 64 bits.
+    /// `None` if the value is no field, or a counter without a decimal total.
+    pub fn updates(&self, map: &Map) -> Option<Vec<MapUpdate>> {
+        let updates = match self.field()? {
+            (FieldType::Value, name) => vec![map.update().set(name, self.bytes.clone())],
+            (FieldType::Counter, name) => {
+                let total = std::str::from_utf8(&self.bytes).ok()?.trim().parse::<i128>().ok();
+                // No counter gets that far, and the increments would not end.
+                let total = total.filter(|total| total.unsigned_abs() >> 80 == 0)?;
+                increments(total).into_iter().map(|delta| map.update().increment(name, delta)).collect()
+            }
+        };
+        Some(updates.into_iter().map(|update| expiring!(update, self.expires_ms)).collect())
     }
 
     /// The merge of these encoded increments into a counter.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::auth::check_not_of_nodes;
 use cartwheel::bucket::{Bucket, ValueType};
-use cartwheel::crdt::counter;
+use cartwheel::crdt::{counter, map};
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::merkle::leaf_of;
 use cartwheel::message::Message;
@@ -289,6 +289,9 @@ impl Source<'_> {
 }
 
 fn values(record: &Record, value_type: ValueType, now: WallTime) -> Vec<ItemValue> {
+    if value_type == ValueType::Map {
+        return map::fields(record, now).into_iter().map(ItemValue::from).collect();
+    }
     if value_type == ValueType::Counter {
         let total = |total: i128| ItemValue {
             bytes: total.to_string().into(),
@@ -309,10 +312,22 @@ async fn write(
     key: &[u8],
     values: Vec<ItemValue>,
 ) -> Result<(), Error> {
+    // A map takes only one of two fields with one name, which must not keep its other fields from being restored.
+    let mut refused = Ok(());
     for value in values {
         match policy.value_type {
             ValueType::Counter => write_total(bucket, key, &value).await?,
             ValueType::Set => drop(value.add_to(bucket, key).await?),
+            ValueType::Map => {
+                for update in value.updates(&bucket.map(key)).unwrap_or_default() {
+                    match update.await {
+                        Err(error) if matches!(error.refusal(), Some(RequestError::WrongType { .. })) => {
+                            refused = Err(error);
+                        }
+                        updated => drop(updated?),
+                    }
+                }
+            }
             // Write only if absent: a client's write is newer than the backup, whatever the timestamps say.
             ValueType::Bytes if policy.conflict.keeps_greatest_stamp() => {
                 match value.put(bucket, key).if_absent().await {
@@ -325,7 +340,7 @@ async fn write(
             ValueType::Bytes => drop(value.put(bucket, key).await?),
         }
     }
-    Ok(())
+    refused
 }
 
 async fn write_total(bucket: &cartwheel_client::Bucket, key: &[u8], total: &ItemValue) -> Result<(), Error> {
@@ -342,5 +357,5 @@ async fn write_total(bucket: &cartwheel_client::Bucket, key: &[u8], total: &Item
 /// Whether the other keys can still be written: the key exceeds a limit, or is a counter whose increment is in doubt.
 fn is_of_one_key(error: &Error, policy: &Bucket) -> bool {
     matches!(error.kind(), ErrorKind::FixRequest | ErrorKind::Conflict)
-        || policy.value_type == ValueType::Counter && error.outcome_is_unknown()
+        || matches!(policy.value_type, ValueType::Counter | ValueType::Map) && error.outcome_is_unknown()
 }

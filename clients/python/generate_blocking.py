@@ -16,6 +16,7 @@ NAMES = {
     "AsyncCounter": "Counter",
     "AsyncDataTypes": "DataTypes",
     "AsyncLock": "Lock",
+    "AsyncMap": "Map",
     "AsyncSet": "Set",
     "async_data_types": "data_types",
     "async_lock": "lock",

@@ -15,6 +15,7 @@ use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
 use crate::list::List;
+use crate::map::Map;
 use crate::put::Put;
 use crate::replace::{Expire, Replace};
 use crate::scan::Scan;
@@ -148,6 +149,11 @@ impl Bucket {
     /// The counter under a key, in a bucket of counters or a linearizable bucket.
     pub fn counter(&self, key: impl AsRef<[u8]>) -> Counter {
         Counter::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
+    }
+
+    /// The map under a key, in a bucket of maps.
+    pub fn map(&self, key: impl AsRef<[u8]>) -> Map {
+        Map::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
     }
 
     /// Returns the partition and the owners (preference list) of a key.

@@ -12,7 +12,6 @@ use tokio::time::sleep;
 
 use crate::error::Error;
 use crate::exchange::Exchange;
-use crate::hedging::safety::is_idempotent;
 use crate::object::{Context, Written};
 use crate::shared::Target;
 use crate::time_limit::TimeLimit;
@@ -72,7 +71,7 @@ impl KeyCall {
         operation: Operation,
         expiry: Option<Expiry>,
     ) -> Result<(Written, Option<i64>), Error> {
-        let needs_register = !is_idempotent(&operation);
+        let needs_register = !operation.is_idempotent();
         let mut put = Put {
             bucket: self.bucket.to_string(),
             key: self.key.clone(),

@@ -19,12 +19,12 @@ WITH_REDIS = {
     "A cart": """
         from redis import Redis
         r = Redis(decode_responses=True)
-        def add(user, *items):
-            return r.sadd(f"cart:{user}", *items)
-        def remove(user, *items):
-            return r.srem(f"cart:{user}", *items)
+        def add(user, item, quantity):
+            return r.hincrby(f"cart:{user}", item, quantity)
+        def remove(user, item):
+            return r.hdel(f"cart:{user}", item)
         def show(user):
-            return sorted(r.smembers(f"cart:{user}"))
+            return {item: int(n) for item, n in r.hgetall(f"cart:{user}").items()}
     """,
     "A rate limit": """
         from redis import Redis

@@ -72,7 +72,8 @@ class Reader:
         assert snippets
         for language, code in snippets:
             # The AWS command line is no requirement of the tests.
-            if language in ("", "rust", "toml") or re.search("^(aws|export AWS)", code, re.M):
+            needs_aws = language == "hcl" or re.search("^(aws|export AWS)", code, re.M)
+            if language in ("", "rust", "toml") or needs_aws:
                 continue
             # These snippets are slow, and don't touch the reader's cluster, so one run is enough.
             if code.startswith(("pip install", "# test_")) and not self._installs:

@@ -38,20 +38,11 @@ pub(super) fn may_hedge(kind: Kind, body: &[u8], linearizable: &LinearizableBuck
         Put::KIND => decode::<Put>(kind, body).is_ok_and(|put| {
             // A register may not have kept the replies to Redis commands.
             let is_command = matches!(put.operation, Operation::Commands { .. });
-            put.issued.is_some() && !is_command && (is_idempotent(&put.operation) || linearizable.contains(&put.bucket))
+            put.issued.is_some() && !is_command && (put.operation.is_idempotent() || linearizable.contains(&put.bucket))
         }),
         Delete::KIND => decode::<Delete>(kind, body).is_ok_and(|delete| {
             delete.issued.is_some() && (delete.condition.is_none() || linearizable.contains(&delete.bucket))
         }),
-        _ => false,
-    }
-}
-
-/// Whether concurrent attempts of an operation merge into one write in every kind of bucket.
-pub(crate) fn is_idempotent(operation: &Operation) -> bool {
-    match operation {
-        Operation::Store(store) => store.condition.is_none(),
-        Operation::Add(_) => true,
         _ => false,
     }
 }

@@ -4,11 +4,11 @@ from ._core.mirror import Mirror
 from ._core.transaction_item import Item
 from ._core.transactions import Action
 from .async_client import AsyncBucket, AsyncClient
-from .async_data_types import AsyncCounter, AsyncSet
+from .async_data_types import AsyncCounter, AsyncMap, AsyncSet
 from .async_lock import AsyncLock
 from .client import Bucket, Client
 from .codec import BYTES, JSON, TEXT, Codec
-from .data_types import Counter, Set
+from .data_types import Counter, Map, Set
 from .errors import (
     Attempt,
     BadContext,
@@ -85,9 +85,11 @@ from .values import (
     Deleted,
     Event,
     EventKind,
+    Fields,
     ItemResult,
     Key,
     LockHolder,
+    MapUpdated,
     Object,
     PutItem,
     QueryItem,
@@ -108,6 +110,7 @@ __all__ = [
     "AsyncClient",
     "AsyncCounter",
     "AsyncLock",
+    "AsyncMap",
     "AsyncSet",
     "Attempt",
     "BadContext",
@@ -135,6 +138,7 @@ __all__ = [
     "Event",
     "EventKind",
     "ExpiringOptions",
+    "Fields",
     "Forbidden",
     "IncompleteListing",
     "InvalidRequest",
@@ -147,6 +151,8 @@ __all__ = [
     "Lock",
     "LockHeld",
     "LockHolder",
+    "Map",
+    "MapUpdated",
     "Mirror",
     "MirrorOptions",
     "NoFeed",

@@ -1,9 +1,9 @@
-"""Sets, counters, locks, scans and queries of the asyncio client."""
+"""Sets, counters, maps, locks, scans and queries of the asyncio client."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -13,7 +13,7 @@ from ._core.transaction_item import Item
 from ._io.asynchronous import Transport
 from .async_lock import AsyncLock, holding
 from .options import Duration, ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
-from .values import Key, LockHolder, Object, QueryItem, QueryPage, ScanPage
+from .values import Fields, Key, LockHolder, MapUpdated, Object, QueryItem, QueryPage, ScanPage
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -93,6 +93,55 @@ class AsyncCounter:
         return await self._run(self._operations.total(self._key, options))
 
 
+class AsyncMap(Generic[T]):
+    """Named fields that merge by themselves: values, whose last writer wins, and counters.
+
+    The update of a field survives a concurrent removal. The bucket's `delete` removes all fields.
+    """
+
+    def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    async def get(self, **options: Unpack[ReadOptions]) -> Fields[T]:
+        """The fields, as a dictionary; empty if the key does not exist."""
+        return (await self._run(self._operations.get(self._key, b"", options))).fields()
+
+    async def update(
+        self,
+        *,
+        set: Mapping[str, T] | None = None,
+        increment: Mapping[str, int] | None = None,
+        remove: Iterable[str] = (),
+        request_id: str | bytes | None = None,
+        **options: Unpack[ExpiringOptions],
+    ) -> MapUpdated:
+        """Removes up to 256 fields, and then sets or increments up to 256, in one write.
+
+        A removal reads its fields, and takes exactly the values and increments that it has read.
+        It raises `Unavailable` while all owners of the key are down.
+        A `ttl` or `expires_at` applies to the values that are set, and to new counters.
+
+        An update with an increment is applied at most once, and takes no `request_id`: after
+        `OutcomeUnknown`, a new call may count twice. Other calls with the same `request_id` and
+        the same changes count as one write, if they are made within a minute of the first.
+        """
+        operations, key = self._operations, self._key
+        steps = operations.update_map(key, set or {}, increment or {}, remove, request_id, options)
+        return await self._run(steps)
+
+    async def set(self, name: str, value: T, **options: Unpack[ExpiringOptions]) -> None:
+        """Sets one value. Raises `WrongType` if the field is a counter."""
+        await self.update(set={name: value}, **options)
+
+    async def increment(self, name: str, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds a number to one counter at most once, and returns the total that its quorum saw."""
+        return (await self.update(increment={name: delta}, **options)).total or 0
+
+    async def remove(self, *names: str, **options: Unpack[WriteOptions]) -> int:
+        """Removes 1 to 256 fields, and returns how many of them the map had."""
+        return (await self.update(remove=names, **options)).found
+
+
 class AsyncDataTypes(Generic[T]):
     """The methods of a bucket that depend on its policy."""
 
@@ -106,6 +155,10 @@ class AsyncDataTypes(Generic[T]):
     def counter(self, key: Key) -> AsyncCounter:
         """The counter under a key, in a bucket of counters or a linearizable bucket."""
         return AsyncCounter(self._transport, self._operations, key)
+
+    def map(self, key: Key) -> AsyncMap[T]:
+        """The map under a key, in a bucket of maps. The codec applies to its values."""
+        return AsyncMap(self._transport, self._operations, key)
 
     def item(self, key: Key) -> Item[T]:
         """A key of a linearizable bucket, for `transact`, `snapshot` and `update_all`."""

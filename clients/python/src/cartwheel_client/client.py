@@ -112,6 +112,18 @@ class Client(BaseClient):
         steps = transaction_item.update_all(self._transactions, items, change, deadline)
         return self._transport.run(steps)
 
+    def ask(
+        self, extension: str, request: str, body: object = None, *, timeout: Duration | None = None
+    ) -> Any:
+        """Sends a request to an extension at one node, and returns the reply as parsed JSON.
+
+        `request` is the name of the request's type, such as "GetCount", and `body` has its fields.
+        After a lost reply the client retries at another node, so the request may be handled twice.
+        """
+        deadline = self._exchange.deadline(timeout)
+        steps = self._exchange.ask_extension(extension, request, body, deadline)
+        return self._transport.run(steps)
+
     def close(self) -> None:
         """Closes the connections; calls in other threads finish first."""
         self._transport.close()

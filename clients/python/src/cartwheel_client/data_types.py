@@ -1,10 +1,10 @@
 # Generated from async_data_types.py by `scripts/python generate`. Don't edit this file.
-"""Sets, counters, locks, scans and queries of the blocking client."""
+"""Sets, counters, maps, locks, scans and queries of the blocking client."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -14,7 +14,7 @@ from ._core.transaction_item import Item
 from ._io.blocking import Transport
 from .lock import Lock, holding
 from .options import Duration, ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
-from .values import Key, LockHolder, Object, QueryItem, QueryPage, ScanPage
+from .values import Fields, Key, LockHolder, MapUpdated, Object, QueryItem, QueryPage, ScanPage
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -97,6 +97,55 @@ class Counter:
         return self._run(self._operations.total(self._key, options))
 
 
+class Map(Generic[T]):
+    """Named fields that merge by themselves: values, whose last writer wins, and counters.
+
+    The update of a field survives a concurrent removal. The bucket's `delete` removes all fields.
+    """
+
+    def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    def get(self, **options: Unpack[ReadOptions]) -> Fields[T]:
+        """The fields, as a dictionary; empty if the key does not exist."""
+        return (self._run(self._operations.get(self._key, b"", options))).fields()
+
+    def update(
+        self,
+        *,
+        set: Mapping[str, T] | None = None,
+        increment: Mapping[str, int] | None = None,
+        remove: Iterable[str] = (),
+        request_id: str | bytes | None = None,
+        **options: Unpack[ExpiringOptions],
+    ) -> MapUpdated:
+        """Removes up to 256 fields, and then sets or increments up to 256, in one write.
+
+        A removal reads its fields, and takes exactly the values and increments that it has read.
+        It raises `Unavailable` while all owners of the key are down.
+        A `ttl` or `expires_at` applies to the values that are set, and to new counters.
+
+        An update with an increment is applied at most once, and takes no `request_id`: after
+        `OutcomeUnknown`, a new call may count twice. Other calls with the same `request_id` and
+        the same changes count as one write, if they are made within a minute of the first.
+        """
+        operations, key = self._operations, self._key
+        steps = operations.update_map(key, set or {}, increment or {}, remove, request_id, options)
+        return self._run(steps)
+
+    def set(self, name: str, value: T, **options: Unpack[ExpiringOptions]) -> None:
+        """Sets one value. Raises `WrongType` if the field is a counter."""
+        self.update(set={name: value}, **options)
+
+    def increment(self, name: str, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds a number to one counter at most once, and returns the total that its quorum saw."""
+        return (self.update(increment={name: delta}, **options)).total or 0
+
+    def remove(self, *names: str, **options: Unpack[WriteOptions]) -> int:
+        """Removes 1 to 256 fields, and returns how many of them the map had."""
+        return (self.update(remove=names, **options)).found
+
+
 class DataTypes(Generic[T]):
     """The methods of a bucket that depend on its policy."""
 
@@ -110,6 +159,10 @@ class DataTypes(Generic[T]):
     def counter(self, key: Key) -> Counter:
         """The counter under a key, in a bucket of counters or a linearizable bucket."""
         return Counter(self._transport, self._operations, key)
+
+    def map(self, key: Key) -> Map[T]:
+        """The map under a key, in a bucket of maps. The codec applies to its values."""
+        return Map(self._transport, self._operations, key)
 
     def item(self, key: Key) -> Item[T]:
         """A key of a linearizable bucket, for `transact`, `snapshot` and `update_all`."""

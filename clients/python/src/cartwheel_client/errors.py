@@ -94,7 +94,7 @@ class BadContext(InvalidRequest):
 
 
 class WrongType(InvalidRequest):
-    """The operation does not fit the type of the bucket: bytes, set or counter."""
+    """The operation does not fit the type of the bucket: bytes, set, counter or map."""
 
 
 class NotOrdered(InvalidRequest):
@@ -190,7 +190,7 @@ class LeaseLost(Conflict):
 
 
 class SetFull(Conflict):
-    """The set has reached its limit of elements or bytes. This error has no values."""
+    """A set or a map is at its limit of elements, fields or bytes. This error has no values."""
 
 
 class CounterOverflow(Conflict):

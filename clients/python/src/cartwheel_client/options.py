@@ -158,7 +158,7 @@ class UpdateOptions(ReadOptions, ExpiringOptions, total=False):
 class BucketOptions(TypedDict, total=False):
     """The policy of a new bucket, with the names and defaults of `cartwheel bucket create`."""
 
-    type: Literal["bytes", "set", "counter"]
+    type: Literal["bytes", "set", "counter", "map"]
     conflict: Literal["siblings", "lww"]
     linearizable: bool
     """A majority of a key's owners agrees on each write: for exact conditions, and locks."""
@@ -179,7 +179,7 @@ class BucketOptions(TypedDict, total=False):
     key_len_max: int
     value_len_max: int
     siblings_max: int
-    """The most siblings of a key (100 by default), or elements of a set (1000)."""
+    """The most siblings of a key (100 by default), elements of a set or fields of a map (1000)."""
     stamp_on_arrival: bool
     """Take HTTP writes without the header `Cartwheel-Time`."""
     feed: bool

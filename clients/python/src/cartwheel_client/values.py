@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 from functools import cached_property
 from typing import Any, Generic, Literal, TypeAlias, TypeVar
 
-from .errors import Conflict
+from .errors import Conflict, WrongType
 
 T = TypeVar("T")
 
@@ -28,6 +28,31 @@ class Sibling(Generic[T]):
     metadata: Sequence[tuple[str, str]] = ()
     expires_at: datetime | None = None
     """When the value expires, by the cluster time and in UTC; `None` if it never does."""
+
+
+class Fields(dict[str, Any], Generic[T]):
+    """The fields of a map by their names: a value as the codec decodes it, a counter as an `int`.
+
+    Concurrent updates can give one name both types. That name then has the pair `(value, total)`.
+    """
+
+    def __init__(self, values: dict[str, T], counters: dict[str, int], context: bytes) -> None:
+        pairs = {name: (values[name], counters[name]) for name in values.keys() & counters.keys()}
+        super().__init__(sorted({**values, **counters, **pairs}.items()))
+        self.value_fields = values
+        """Only the values."""
+        self.counter_fields = counters
+        """Only the totals of the counters."""
+        self.context = context
+        """A delete with this context removes exactly these values and increments."""
+
+
+def field_of(stored: Sequence[Any]) -> tuple[str, str]:
+    """The type and the name in the attributes of a map's field; empty for any other value."""
+    match stored[1]:
+        case [_, [["value" | "counter" as field_type, str(name)]]]:
+            return field_type, name
+    return "", ""
 
 
 @dataclass(slots=True)
@@ -52,11 +77,24 @@ class Object(Generic[T]):
         if len(self.values) > 1:
             conflict = Conflict(
                 f"the key has {len(self.values)} siblings: merge `values`, or use `update` with "
-                "`resolve`; in a bucket of sets, use `set(key).elements()`"
+                "`resolve`; in a bucket of sets, use `set(key).elements()`, and of maps, `fields()`"
             )
             conflict.values, conflict.context = self.values, self.context
             raise conflict
         return self.values[0] if self.values else None
+
+    def fields(self) -> Fields[T]:
+        """The fields, in a bucket of maps. Raises `WrongType` for any other value."""
+        values, counters = {}, {}
+        for value, stored in zip(self.values, self._stored, strict=True):
+            field_type, name = field_of(stored)
+            if field_type == "value":
+                values[name] = value
+            elif field_type == "counter":
+                counters[name] = int(stored[0])
+            else:
+                raise WrongType('the key holds no map: create its bucket with type="map"')
+        return Fields(values, counters, self.context)
 
     @property
     def siblings(self) -> list[Sibling[T]]:
@@ -94,10 +132,20 @@ class Deleted(Written):
     """The result of a delete; false if the delete found no value."""
 
     found: int
-    """The number of values, or elements of a set. A retried delete may count none."""
+    """The number of values, elements or fields. A retried delete may count none."""
 
     def __bool__(self) -> bool:
         return self.found > 0
+
+
+@dataclass(frozen=True)
+class MapUpdated(Written):
+    """The result of an update of a map."""
+
+    found: int
+    """The number of fields that the update has read in order to remove them."""
+    total: int | None = None
+    """If exactly one counter was incremented, its total as a read quorum saw it."""
 
 
 @dataclass(frozen=True)

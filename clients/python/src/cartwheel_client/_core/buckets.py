@@ -1,10 +1,10 @@
-"""The creation of a bucket."""
+"""The creation of a bucket, and the list of buckets."""
 
 import contextlib
 import functools
 import secrets
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 
 from ..errors import BucketExists, Error
 from ..options import BucketOptions
@@ -12,6 +12,8 @@ from . import durations, messages
 from .attempts import Attempts
 from .exchange import Exchange, Request
 from .steps import Steps
+
+T = TypeVar("T")
 
 # The fields of a policy that a request or a reply may leave out.
 _OPTIONAL_FIELDS: dict[str, Any] = {
@@ -37,14 +39,29 @@ def create(exchange: Exchange, name: str, options: Mapping[str, Any]) -> Steps[N
         raise
 
 
+def list_all(exchange: Exchange, decode: Callable[[Any], T], deadline: float) -> Steps[T]:
+    """Decodes the reply to `BucketList`, with the buckets of maps."""
+
+    def ask(**fields: bool) -> Steps[T]:
+        request = Request(messages.BUCKET_LIST, lambda: messages.pack(fields), decode)
+        return exchange.ask(request, Attempts(deadline, retries=1))
+
+    try:
+        return (yield from ask(with_maps=True))
+    except Error as error:
+        # A node before release 1.2 refuses the field, and its cluster has no maps.
+        if error.refusal is None or error.refusal.name != "Malformed":
+            raise
+    return (yield from ask())
+
+
 def _add_differences(
     exchange: Exchange, error: BucketExists, wanted: dict[str, Any], deadline: float
 ) -> Steps[None]:
     """Best effort: the node's error has only the bucket's name, and the list may fail."""
     decode = functools.partial(_differences, wanted)
-    request = Request(messages.BUCKET_LIST, lambda: messages.pack({}), decode)
     with contextlib.suppress(Error):
-        if differences := (yield from exchange.ask(request, Attempts(deadline, retries=1))):
+        if differences := (yield from list_all(exchange, decode, deadline)):
             error.args = (f"{error}: {'; '.join(differences)}",)
 
 
@@ -114,7 +131,7 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         "durability": "synced",
         "key_len_max": 1024,
         "value_len_max": 1024 * 1024,
-        "siblings_max": 1000 if value_type == "set" else 100,
+        "siblings_max": 1000 if value_type in ("set", "map") else 100,
         "ttl_ms": durations.ttl_ms(ttl),
         "ordered": False,
         "value_type": value_type,

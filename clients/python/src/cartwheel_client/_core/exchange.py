@@ -1,10 +1,12 @@
 """Sends one request, and retries it until a reply, its last retry or its deadline."""
 
+import json
 import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from ..codec import JSON
 from ..errors import (
     Attempt,
     ProtocolError,
@@ -91,6 +93,12 @@ class Exchange:
             if pause is None:
                 raise error_of(attempts.failed)
             yield Sleep(pause)
+
+    def ask_extension(self, extension: str, name: str, body: object, deadline: float) -> Steps[Any]:
+        text = "" if body is None else JSON.encode(body).decode()
+        packed = messages.pack({"extension": extension, "request": name, "json": text})
+        request = Request(messages.ASK_EXTENSION, lambda: packed, json.loads)
+        return self.ask(request, self.attempts(request.kind, deadline))
 
     def _next_call(self, request: Request[T], attempts: Attempts) -> Call | None:
         now = time.monotonic()

@@ -4,17 +4,14 @@ import functools
 import logging
 import math
 import time
-from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from collections.abc import Sequence
 
 from ..errors import Error
-from . import messages
+from . import buckets, messages
 from .attempts import Attempts
 from .exchange import Exchange, Request
 from .layout import Layout, bucket_table, key_hasher
 from .steps import Retire, Steps
-
-T = TypeVar("T")
 
 _log = logging.getLogger("cartwheel_client")
 
@@ -52,13 +49,10 @@ class Follower:
 
     def _fetch(self, deadline: float) -> Steps[None]:
         settings = self._exchange.settings
-        buckets = yield from self._ask(messages.BUCKET_LIST, bucket_table, deadline)
-        decode = functools.partial(Layout, buckets, settings.zone)
-        layout = yield from self._ask(messages.RING, decode, deadline)
+        table = yield from buckets.list_all(self._exchange, bucket_table, deadline)
+        decode = functools.partial(Layout, table, settings.zone)
+        request = Request(messages.RING, lambda: messages.pack({}), decode)
+        layout = yield from self._exchange.ask(request, Attempts(deadline, retries=1))
         self._layout, self._exchange.near = layout, layout.near
         for endpoint in self._exchange.names.set_members(layout.endpoints):
             yield Retire(endpoint)
-
-    def _ask(self, kind: int, decode: Callable[[Any], T], deadline: float) -> Steps[T]:
-        request = Request(kind, lambda: messages.pack({}), decode)
-        return self._exchange.ask(request, Attempts(deadline, retries=1))

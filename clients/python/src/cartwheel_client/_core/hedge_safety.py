@@ -34,7 +34,8 @@ def may_hedge(kind: int, body: bytes, linearizable: Container[str]) -> bool:
     if kind == messages.PUT:
         bucket, _, operation, _, _, issued, _ = messages.unpack(body)
         is_plain_store = "Store" in operation and operation["Store"][3] is None
-        is_idempotent = is_plain_store or "Add" in operation
+        only_sets_fields = "UpdateMap" in operation and not operation["UpdateMap"][1]
+        is_idempotent = is_plain_store or only_sets_fields or "Add" in operation
     elif kind == messages.DELETE:
         bucket, _, _, _, _, issued, condition = messages.unpack(body)
         is_idempotent = condition is None

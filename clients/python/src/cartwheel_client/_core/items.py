@@ -95,11 +95,13 @@ class Write:
         options: Quorums,
         request_id: str | bytes | None,
         terms: Terms = PLAIN,
+        content: bytes | None = None,
     ) -> None:
+        """`content` takes the place of the context in the request id, if each call reads anew."""
         self._clock, self._bucket, self.key, self._value = clock, bucket, key, value
         self._context = as_bytes("a context", context)
         self._attributes, self._options, self._terms = attributes, options, terms
-        self._id = os.urandom(16) if request_id is None else self._derived_id(request_id)
+        self._id = os.urandom(16) if request_id is None else self._derived_id(request_id, content)
         self._is_stamped = False
         self._issued: tuple[int, bool] | None = None
         self._restamps = 0
@@ -113,10 +115,10 @@ class Write:
         content_type, metadata = self._attributes or ("", [])
         return [content_type.encode(), *(text.encode() for pair in metadata for text in pair)]
 
-    def _derived_id(self, given: str | bytes) -> bytes:
+    def _derived_id(self, given: str | bytes, content: bytes | None) -> bytes:
         """Hashes the content too, so that an id that is used twice by mistake does no harm."""
         digest = hashlib.blake2b(digest_size=16)
-        parts = [key_bytes(given), self._bucket.encode(), self.key, self._context]
+        parts = [key_bytes(given), self._bucket.encode(), self.key, content or self._context]
         if isinstance(self._terms.condition, dict):
             # A version or a value says what the write replaces, as a context does.
             parts.append(pack(self._terms.condition))
@@ -149,6 +151,7 @@ class Write:
             self._issued = (self._clock.issue() or stamp, is_final)
         elif refusal.name == "Outranked":
             self._clock.observe(refusal.details[1])
+            # A map's update never sends `_context`, so its removal keeps the context of its read.
             self._issued, self._context = (stamp, True), refusal.details[0]
         else:
             return False

@@ -6,19 +6,19 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 import msgpack
 
 from ..errors import ProtocolError, Refusal
-from ..values import Deleted, EventKind, ItemResult, Written
+from ..values import Deleted, EventKind, ItemResult, MapUpdated, Written
 from .steps import Failure
 
 T = TypeVar("T")
 
-HELLO = 1
+HELLO, ASK_EXTENSION = 1, 12
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
 SCAN, WATCH, PING = 23, 24, 26
 QUERY, TRANSACT, GET_SNAPSHOT = 27, 28, 29
 BUCKET_CREATE, BUCKET_LIST, RING = 32, 33, 35
 
-WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, TRANSACT, BUCKET_CREATE})
+WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, TRANSACT, BUCKET_CREATE, ASK_EXTENSION})
 
 Stored: TypeAlias = list[list[Any]]
 """Siblings as on the wire: each is a value, its attributes and its expiry."""
@@ -95,6 +95,10 @@ def written(reply: Any) -> Written:
 
 def deleted(reply: Any) -> Deleted:
     return Deleted(expect(bytes, reply[0]), found(reply), version=appended(int, reply, 3))
+
+
+def map_updated(removed: int, reply: Any) -> MapUpdated:
+    return MapUpdated(expect(bytes, reply[0]), removed, appended(int, reply, 3))
 
 
 def found(reply: Any) -> int:

@@ -9,7 +9,7 @@ from typing import Any, TypeVar, overload
 
 from ..errors import Error, StaleCursor, Unavailable
 from ..options import MirrorOptions
-from ..values import Changes, Event, Key
+from ..values import Changes, Event, Fields, Key
 from .feed import RETRY_PAUSE, Feed
 from .items import key_bytes
 from .operations import Operations, Options
@@ -95,6 +95,11 @@ class Mirror(Mapping[Any, T]):
         """All siblings of a key, or the elements of a set; empty for a missing key."""
         event = self._event(key)
         return [] if event is None else list(event.object.values)
+
+    def get_fields(self, key: Key) -> Fields[T]:
+        """The fields of a map; empty for a missing key."""
+        event = self._event(key)
+        return Fields({}, {}, b"") if event is None else event.object.fields()
 
     def _value(self, event: Event[T]) -> T:
         values = event.object.values

@@ -1,5 +1,6 @@
 """The requests of one bucket, with values in the type of its codec."""
 
+import functools
 import math
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -17,7 +18,7 @@ from ..errors import (
     TransactionFailed,
 )
 from ..options import Duration
-from ..values import Deleted, Key, Object, PutItem, Written
+from ..values import Deleted, Key, MapUpdated, Object, PutItem, Written, field_of
 from . import batch, messages, refusals
 from .exchange import Exchange, Request
 from .follower import Follower
@@ -43,7 +44,7 @@ D = TypeVar("D")
 
 Options = Mapping[str, Any]
 Part = str | dict[str, list[bytes]] | None
-"""What a get reads: "Head", some elements of a set, or everything."""
+"""What a get reads: "Head", some elements of a set or fields of a map, or everything."""
 
 _PAGE_KEYS = 1000
 _DECIMAL: Codec[int] = Codec(lambda total: b"%d" % total, int)
@@ -116,6 +117,47 @@ class Operations(Generic[T]):
 
     def total(self, key: Key, options: Options) -> Steps[int]:
         return (yield from self.with_codec(_DECIMAL).get(key, b"", options)).value() or 0
+
+    def update_map(
+        self,
+        key: Key,
+        values: Mapping[str, T],
+        increments: Mapping[str, int],
+        removed: Iterable[str],
+        request_id: str | bytes | None,
+        options: Options,
+    ) -> Steps[MapUpdated]:
+        """Reads the fields to remove once, so that no retry of the write takes a later update."""
+        if isinstance(removed, str | bytes):
+            raise TypeError("expected several names to remove, not one")
+        # Sorted, so that the request id does not depend on the order of a `set` or a `dict`.
+        names = sorted({_field_name(name).encode() for name in removed})
+        encoded = sorted((_field_name(name), self.encoded(one)) for name, one in values.items())
+        deltas = [(_field_name(name), signed("an increment", n)) for name, n in increments.items()]
+        if not (names or encoded or deltas):
+            raise ValueError("give at least one field to set, increment or remove")
+        if deltas and request_id is not None:
+            raise ValueError("an increment can't have a request id: a retry could count twice")
+        levels, own = quorums(options, EXPIRING_OPTIONS), terms(options)
+        key, deadline = key_bytes(key), self.deadline(options)
+        found, context = 0, b""
+        if names:
+            stored, context, *_ = yield from self.fetch(key, levels, deadline, {"Elements": names})
+            found = len(stored)
+        content = None if request_id is None else messages.pack((names, encoded))
+        write = functools.partial(Write, self._exchange.clock, self._name, key)
+        if encoded or deltas:
+            own = own._replace(operation={"UpdateMap": (encoded, deltas, context)})
+            put = write(b"", b"", None, levels, request_id, own, content)
+            decode = functools.partial(messages.map_updated, found)
+            return (yield from self._send(messages.PUT, put, decode, deadline))
+        # With a request id, delete even if nothing was found, or a retry could take a later update.
+        if found or request_id is not None:
+            # A full disk takes a delete, but no put.
+            delete = write(None, context, None, levels, request_id, PLAIN, content)
+            deleted = yield from self._send(messages.DELETE, delete, messages.deleted, deadline)
+            context = deleted.context
+        return MapUpdated(context, found)
 
     def delete(
         self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
@@ -353,7 +395,7 @@ class Operations(Generic[T]):
         if isinstance(conflict, ConditionFailed):
             _, conflict.version, value = refusal.details
             if value is not None:
-                [conflict.value] = self._values([[value]], b"")
+                [conflict.value] = self._values([[value, None]], b"")
         elif isinstance(conflict, BoundExceeded):
             conflict.total = refusal.details[0]
         elif carried := refusals.siblings(refusal):
@@ -369,11 +411,26 @@ class Operations(Generic[T]):
         if self._codec is BYTES:
             return values
         try:
-            return [self._codec.decode(value) for value in values]
+            return [self._value(sibling) for sibling in stored]
         except Exception as cause:
             error = BadValue(f"can't decode a value in {self._name}: {type(cause).__name__}")
             error.values, error.context = values, context
             raise error from cause
+
+    def _value(self, sibling: list[Any]) -> Any:
+        try:
+            return self._codec.decode(sibling[0])
+        except Exception:
+            # The counter of a map is decimal text, whatever the codec of the map's values.
+            if field_of(sibling)[0] == "counter":
+                return int(sibling[0])
+            raise
+
+
+def _field_name(name: object) -> str:
+    if not isinstance(name, str):
+        raise TypeError(f"the name of a field must be a str, not {type(name).__name__}")
+    return name
 
 
 def signed(what: str, number: int) -> int:

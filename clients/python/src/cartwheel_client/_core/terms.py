@@ -25,7 +25,7 @@ class Terms(NamedTuple):
     expiry: Expiry = None
     condition: Condition = None
     operation: Operation | None = None
-    """The change of a set or a counter, in place of a value to store."""
+    """The change of a set, a counter or a map, in place of a value to store."""
 
 
 PLAIN = Terms()
