@@ -18,7 +18,7 @@ TESTED := --workspace --exclude cartwheel-benches --no-default-features
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
-FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
+FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally -p cartwheel-aggregate
 
 # Simulated clusters run in an optimised build of their own.
 SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
@@ -26,7 +26,7 @@ SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
 # An eighth of the planted bugs, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
 
-.PHONY: help demo setup tools install release dist measure test test-units test-processes test-python test-idle test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
+.PHONY: help demo extension setup tools install release dist measure test test-units test-processes test-python test-idle test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -44,6 +44,9 @@ demo: setup ## run local clusters with real data through a crash, a join, a deco
 install: setup ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
 	cargo build --locked --profile local -p cartwheel-cli
 	@scripts/install $(TARGET)/local/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
+
+extension: setup ## make the crates of a new extension, with a simulation and a node, in DIR=../totals
+	@scripts/new-extension "$(DIR:~/%=$(HOME)/%)"
 
 release: tools ## build the program with full link-time optimisation, in target/release
 	$(STATIC) cargo build --locked --release -p cartwheel-cli

@@ -1,6 +1,5 @@
 //! The builder of an extension: its name, settings, messages and actor.
 
-use std::any::type_name;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
@@ -8,7 +7,7 @@ use std::sync::Arc;
 use actix::{Actor, Context, Handler, Supervised};
 use cartwheel::config::settings_of_extension;
 use cartwheel::extension::{Declaration, Reach};
-use cartwheel::message::client::{ALL_BUCKETS, Role};
+use cartwheel::message::client::Role;
 use cartwheel::message::{Kind, Message};
 use cartwheel::util::RestartBudget;
 use futures::future::{FutureExt, LocalBoxFuture};
@@ -101,14 +100,15 @@ where
     A: Actor<Context = Context<A>> + Supervised,
     S: DeserializeOwned + Clone + Send + 'static,
 {
-    /// Registers a message that the actor handles.
+    /// Registers a message that the actor handles. If clients may send it, they can also send it as JSON, under the name of
+    /// its type.
     pub fn answers<M>(mut self, reach: Reach) -> Self
     where
         M: Message + Send + 'static,
         M::Reply: Send + 'static,
         A: Handler<Request<M>>,
     {
-        self.answered.push(declaration::<M>(self.name, reach));
+        self.answered.push(Declaration::of::<M>(self.name, reach));
         self.parts.routes.push(route::<A, M>);
         self
     }
@@ -133,7 +133,7 @@ where
     /// Declares a message that the actor sends to other nodes and another extension handles. All nodes run the same
     /// extensions, so a node without the handling extension refuses to start.
     pub fn asks<M: Message>(mut self) -> Self {
-        self.asked.push(declaration::<M>(self.name, Reach::Nodes));
+        self.asked.push(Declaration::of::<M>(self.name, Reach::Nodes));
         self
     }
 
@@ -166,10 +166,6 @@ where
         };
         Extension { name, answered: self.answered, asked: self.asked, prepare: Arc::new(prepare) }
     }
-}
-
-fn declaration<M: Message>(extension: &'static str, reach: Reach) -> Declaration {
-    Declaration { kind: M::KIND, message: type_name::<M>(), extension, reach, needs: (Role::Write, ALL_BUCKETS) }
 }
 
 /// An extension with its settings, for one start of one node.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::failpoints::takeover;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::message::client::{Event, RequestError, Watch, WatchedKeys};
 use futures::future::join_all;
@@ -59,18 +60,21 @@ impl<A: Actor<Context = Context<A>> + Handler<Consumed>> Consumer<A> {
 
     async fn keep(&self, share: u16) -> Infallible {
         let state = &self.mailbox.state;
-        state.progressed(share);
+        state.progressed(share, true);
         loop {
             sleep(INTERVAL).await;
             match self.consume(share).await {
-                Ok(()) => state.progressed(share),
+                Ok(()) => state.progressed(share, true),
                 Err(error) => state.failed_to_consume(share, error.to_string()),
             }
         }
     }
 
     fn has(&self, share: u16) -> bool {
-        self.node.data().gateway.is_worker(share.into())
+        match takeover::stalled_node() {
+            Some(stalled) => stalled != self.node.id(),
+            None => self.node.data().gateway.is_worker(share.into()),
+        }
     }
 
     /// Consumes a share from its stored cursor, for as long as the share belongs to this node.
@@ -97,16 +101,25 @@ impl<A: Actor<Context = Context<A>> + Handler<Consumed>> Consumer<A> {
             };
             let starts_over = watch.cursor.is_empty();
             if starts_over || !watched.events.is_empty() {
+                self.mailbox.state.fell_behind(share);
                 let _turn = self.turn.lock().await;
-                self.mailbox.send(Consumed { share, starts_over, events: watched.events }).await??;
+                let handled = self.mailbox.send(Consumed { share, starts_over, events: watched.events }).await;
+                if takeover::take_resumed(self.node.id()) {
+                    // As after a crash. From its own cursor, the consumer would repeat the events that it has missed, and
+                    // so hide a stale write.
+                    return Ok(());
+                }
+                handled??;
                 store_at = store_at.min(Instant::now() + INTERVAL);
             }
             watch.cursor = watched.cursor;
             if Instant::now() >= store_at {
-                data.key(CURSORS, key.clone()).replace(watch.cursor.clone(), None, None).await?;
+                let mut call = data.key(CURSORS, key.clone());
+                call.may_stall = false;
+                call.replace(watch.cursor.clone(), None, None).await?;
                 store_at = Instant::now() + IDLE_INTERVAL.min(retention / 4);
             }
-            self.mailbox.state.progressed(share);
+            self.mailbox.state.progressed(share, watched.is_caught_up);
         }
         Ok(())
     }

@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketCreate, Deleted, Got, List, Listed, Operation, PutDone, RequestError, Scan, Scanned, Watch, Watched,
 };
+use cartwheel::message::client::{
+    BucketKey, GetSnapshot, GotSnapshot, Queried, Query, Transact, TransactItem, Transacted,
+};
 use futures::{StreamExt, TryStreamExt};
 
-use crate::server::{Caller, Gateway, KeyCall};
+use crate::server::{Caller, Gateway, KeyCall, stall_for_takeover};
 
 /// Access to the cluster's keys through this node's coordinators, with the same rules, deadlines and errors as for a
 /// client. Clones share the extension's credits. An abandoned request keeps its credit until the request ends.
@@ -33,7 +37,9 @@ impl Data {
 
     /// Begins any operation on a key, with all options: `data.key(bucket, key).replace(value, None, None)`.
     pub fn key(&self, bucket: &str, key: Bytes) -> KeyCall<'_> {
-        self.gateway.key(&self.caller, bucket, key, self.timeout_ms)
+        let mut call = self.gateway.key(&self.caller, bucket, key, self.timeout_ms);
+        call.may_stall = true;
+        call
     }
 
     /// Reads a key.
@@ -59,6 +65,38 @@ impl Data {
     /// Lists a page of the keys of an ordered bucket, by prefix or range.
     pub async fn scan(&self, scan: Scan) -> Result<Scanned, RequestError> {
         self.ask(scan).await
+    }
+
+    /// Reads a page of one partition key: `limit` items, or 1 MiB, or the last items. Behind very many deleted or expired
+    /// keys a page takes several requests, and the timeout applies to each.
+    pub async fn query(&self, mut query: Query) -> Result<Queried, RequestError> {
+        query.accepts_progress = Some(true);
+        let (mut page, mut bytes) = (Queried::default(), 0);
+        loop {
+            let Queried { items, next, is_progress } = self.ask(query.clone()).await?;
+            query.limit = query.limit.min(LIST_LIMIT_MAX).saturating_sub(items.len() as u32);
+            for item in items {
+                bytes += item.key.len() + item.got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
+                page.items.push(item);
+            }
+            if is_progress != Some(true) || bytes >= QUERY_PAGE_BYTES {
+                page.next = next;
+                return Ok(page);
+            }
+            query.cursor = next;
+        }
+    }
+
+    /// Applies all items, or none, to keys of linearizable buckets. Each call is a new transaction, so an item that must
+    /// not be applied twice needs a condition.
+    pub async fn transact(&self, items: Vec<TransactItem>) -> Result<Transacted, RequestError> {
+        stall_for_takeover(self.gateway.node()).await;
+        self.ask(Transact { items, request: self.gateway.request_id() }).await
+    }
+
+    /// Reads keys of linearizable buckets as they all were at one instant.
+    pub async fn snapshot(&self, keys: Vec<BucketKey>) -> Result<GotSnapshot, RequestError> {
+        self.ask(GetSnapshot { keys, update: None }).await
     }
 
     /// Reads several keys independently. The first error ends the batch.

@@ -15,6 +15,9 @@ use tokio::time::Instant;
 /// A consumer counts as stalled after this time without progress, which is longer than any failover.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 
+/// An idle share reports progress every few seconds. After this time its consumer does not run, and so is behind.
+const SILENT_AFTER: Duration = Duration::from_secs(10);
+
 /// The state of one extension, shared by all threads of the node.
 pub(super) struct RuntimeState {
     pub(super) node: NodeId,
@@ -25,8 +28,25 @@ pub(super) struct RuntimeState {
     /// Whether the running actor has lost a message in a future that runs outside the actor's context.
     lost: AtomicBool,
     waker: AtomicWaker,
-    /// When each share of a consumed feed has last advanced, and its error since.
-    shares: crate::runtime::Locked<BTreeMap<u16, (Instant, Option<String>)>>,
+    shares: crate::runtime::Locked<BTreeMap<u16, ShareProgress>>,
+}
+
+/// The progress of one share of a consumed feed. A share of another node counts as caught up.
+struct ShareProgress {
+    advanced: Instant,
+    /// The last error since the share has advanced.
+    error: Option<String>,
+    behind_since: Option<Instant>,
+}
+
+impl ShareProgress {
+    fn lag(&self) -> Duration {
+        match self.behind_since {
+            Some(since) => since.elapsed(),
+            None if self.advanced.elapsed() > SILENT_AFTER => self.advanced.elapsed(),
+            None => Duration::ZERO,
+        }
+    }
 }
 
 enum Phase {
@@ -87,19 +107,39 @@ impl RuntimeState {
         }
     }
 
-    pub(super) fn progressed(&self, share: u16) {
-        self.shares.lock().insert(share, (Instant::now(), None));
+    pub(super) fn progressed(&self, share: u16, is_caught_up: bool) {
+        let (mut shares, now) = (self.shares.lock(), Instant::now());
+        let since = shares.get(&share).and_then(|progress| progress.behind_since).unwrap_or(now);
+        let behind_since = if is_caught_up { None } else { Some(since) };
+        shares.insert(share, ShareProgress { advanced: now, error: None, behind_since });
+    }
+
+    /// Records that a share has events to handle.
+    pub(super) fn fell_behind(&self, share: u16) {
+        if let Some(progress) = self.shares.lock().get_mut(&share) {
+            progress.behind_since.get_or_insert_with(Instant::now);
+        }
     }
 
     pub(super) fn failed_to_consume(&self, share: u16, error: String) {
-        self.shares.lock().entry(share).and_modify(|(_, last)| *last = Some(error));
+        self.fell_behind(share);
+        self.shares.lock().entry(share).and_modify(|progress| progress.error = Some(error));
+    }
+
+    /// The lag of the slowest share; `None` if the extension consumes no feed.
+    pub(super) fn lag_ms(&self) -> Option<u64> {
+        self.shares.lock().values().map(|progress| progress.lag().as_millis() as u64).max()
     }
 
     fn stalled(&self) -> Option<ExtensionState> {
-        let (since, error) =
-            self.shares.lock().values().min().filter(|(since, _)| since.elapsed() > STALLED_AFTER)?.clone();
-        let cause = error.unwrap_or_else(|| "its handler has not returned".to_owned());
-        Some(ExtensionState::Stalled { for_ms: since.elapsed().as_millis() as u64, cause })
+        let shares = self.shares.lock();
+        let slowest = shares.values().min_by_key(|progress| progress.advanced)?;
+        let idle = slowest.advanced.elapsed();
+        if idle <= STALLED_AFTER {
+            return None;
+        }
+        let cause = slowest.error.clone().unwrap_or_else(|| "its handler has not returned".to_owned());
+        Some(ExtensionState::Stalled { for_ms: idle.as_millis() as u64, cause })
     }
 
     /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot returns it to the quota.

@@ -91,7 +91,8 @@ impl Inspection {
             Some(state) => state,
             None => self.inspect().await,
         };
-        ExtensionStatus { name: self.runtime.name.to_owned(), restarts: self.runtime.restarts(), state }
+        let (name, restarts) = self.restarts();
+        ExtensionStatus { name: name.to_owned(), restarts, state, lag_ms: self.runtime.lag_ms() }
     }
 
     async fn inspect(&self) -> ExtensionState {

@@ -95,11 +95,9 @@ pub struct NodeParts {
 
 impl NodeParts {
     pub fn new(options: NodeOptions, mailboxes: &Mailboxes, extensions: &Registered) -> Result<Self, StartError> {
-        let config = &options.config;
-        let incarnation = IncarnationId(options.runtime.entropy.fork().next_u64());
+        let (config, incarnation) = (&options.config, IncarnationId(options.runtime.entropy.fork().next_u64()));
         let identity = PeerIdentity::new(config, options.store, incarnation, options.versions);
-        let ring = Snapshot::new(first_ring(config));
-        let links = Links::new(options.shards);
+        let (ring, links) = (Snapshot::new(first_ring(config)), Links::new(options.shards));
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
         let members = members(&options, incarnation, mailboxes)?;
         let shards = Arc::new(dispatcher(&options, mailboxes, &ring, incarnation));
@@ -129,7 +127,6 @@ impl NodeParts {
         };
         let (transactions, queries) = (Arc::new(routes.transactions()), Arc::new(routes.queries()));
         let router = routes.router(&transactions, &queries)?;
-
         let services = Services {
             tls: options.runtime.tls.clone(),
             auth: routes.auth,

@@ -7,7 +7,7 @@ use cartwheel::health::RedisNotices;
 use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
 use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
-use cartwheel::message::{Path, TABLE};
+use cartwheel::message::{Path, Permission, TABLE};
 use futures::FutureExt;
 
 use super::parts::Mailboxes;
@@ -91,7 +91,8 @@ impl Routes<'_> {
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
         self.shards.monitor.routes(node, &mut router);
         ClockWatch::routes(&mut router, self.cluster_clock.clone());
-        let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold);
+        // `Services` turns a request for an extension into the extension's own message.
+        let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold && entry.permission != Permission::OfExtension);
         router.check(cold.map(|entry| entry.kind))?;
         self.extensions.routes(&self.options.runtime.shards, &mut router);
         Ok(router)

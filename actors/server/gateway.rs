@@ -440,8 +440,9 @@ impl Gateway {
         context: &[u8],
         shorten: fn(Context) -> Context,
     ) -> Option<Bytes> {
-        let (secret, bucket) = (&self.services.secret, self.services.shards.ring.read().bucket(bucket).ok()?.id);
-        Some(shorten(Context::open(context, secret, bucket, key).ok()?).seal(secret, bucket, key))
+        let (secret, bucket) =
+            (&self.services.secret, Arc::clone(self.services.shards.ring.read().bucket(bucket).ok()?));
+        Some(shorten(Context::open_in(&bucket, context, secret, key).ok()?).seal(secret, bucket.id, key))
     }
 
     /// Fails with `NotServing` if this node is not ready.

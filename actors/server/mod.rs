@@ -25,6 +25,7 @@ pub use drain::{Drain, Stage};
 pub use gateway::Gateway;
 pub use gateway::{NodeStats, NodeStatsSources};
 pub use handshake::accept_frames;
+pub(crate) use key_call::stall_for_takeover;
 pub use key_call::{KeyCall, KeyError};
 pub use list::Listings;
 pub use query::{Queries, QuerySource};

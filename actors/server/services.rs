@@ -11,10 +11,10 @@ use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX};
+use cartwheel::message::client::{AskExtension, GetSnapshot, Transact};
 use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
-use cartwheel::message::client::{GetSnapshot, Transact};
 use cartwheel::message::frame::HEADER_LEN;
-use cartwheel::message::{Kind, Message};
+use cartwheel::message::{Kind, Message, decode_exact, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
@@ -80,11 +80,45 @@ impl Services {
         remaining_ms: u32,
         is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
-        let bucket = bucket_of(kind, &body)?;
-        let authorized = match self.extensions.needs(kind) {
+        if kind != AskExtension::KIND {
+            return self.authorize_and_handle(caller, kind, body, remaining_ms, is_repeated).await;
+        }
+        // The request goes on as the extension's own message, so the role and the quota of that message apply.
+        self.auth.authorize(caller, kind, None)?;
+        self.require_version(kind)?;
+        let AskExtension { extension, request, json } = decode_exact(kind, &body).map_err(RequestError::malformed)?;
+        let declared = self.extensions.named(&extension, &request)?;
+        // A caller without the role gets nothing parsed, and learns no field.
+        self.authorize(caller, declared.kind, None)?;
+        let body = (declared.request_of_json)(&json)?;
+        let reply = self.authorize_and_handle(caller, declared.kind, body, remaining_ms, is_repeated).await?;
+        unless_too_large(encode_as(kind, &(declared.json_of_reply)(&reply)?), CLIENT_REPLY_LEN_MAX)
+    }
+
+    fn authorize(&self, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
+        match self.extensions.needs(kind) {
             Some((role, bucket)) => self.auth.authorize(caller, kind_for(role), Some(bucket)),
-            None => self.auth.authorize(caller, kind, bucket.as_deref()),
-        };
+            None => self.auth.authorize(caller, kind, bucket),
+        }
+    }
+
+    fn require_version(&self, kind: Kind) -> Result<(), RequestError> {
+        if let Some(entry) = kind.entry() {
+            self.shards.ring.read().require_version(entry.since, entry.name)?;
+        }
+        Ok(())
+    }
+
+    async fn authorize_and_handle(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        body: Bytes,
+        remaining_ms: u32,
+        is_repeated: bool,
+    ) -> Result<Bytes, RequestError> {
+        let bucket = bucket_of(kind, &body)?;
+        let authorized = self.authorize(caller, kind, bucket.as_deref());
         let command = audited(kind, &body);
         let outcome = match authorized.and_then(|()| self.limit_listings(kind, bucket.as_deref())) {
             Ok(()) => {
@@ -168,9 +202,7 @@ impl Services {
         envelope: Envelope,
         len_max: usize,
     ) -> Result<Bytes, RequestError> {
-        if let Some(entry) = kind.entry() {
-            self.shards.ring.read().require_version(entry.since, entry.name)?;
-        }
+        self.require_version(kind)?;
         let wait = envelope.wait;
         let handled = tokio::time::timeout(wait, self.router.encoded(kind, body, envelope)).await;
         let outcome = handled.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)));

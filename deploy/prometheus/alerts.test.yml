@@ -536,6 +536,17 @@ tests:
         eval_time: 8m
         exp_samples: [{ labels: '{alertname="CartwheelIndexLagging",node="node-1"}', value: 1 }]
 
+  - name: "an extension stays behind, but not one that catches up in between"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_extension_lag_seconds{job="cartwheel",node="node-1",extension="totals"}', values: 0+60x8 }
+      - { series: 'cartwheel_extension_lag_seconds{job="cartwheel",node="node-2",extension="totals"}', values: 1+60x3 1+60x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="CartwheelExtensionLagging",node="node-1"}', value: 1 }]
+
   - name: "guessed passwords, but not typing errors"
     interval: 1m
     input_series:

@@ -154,6 +154,14 @@ groups:
           summary: "The indexer of {{ $labels.node }} has been behind a table for {{ $value | humanizeDuration }}."
           runbook: docs/operating/MONITORING.md#cartwheelindexlagging
 
+      - alert: CartwheelExtensionLagging
+        expr: cartwheel_extension_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Extension {{ $labels.extension }} of {{ $labels.node }} has been behind its feed for {{ $value | humanizeDuration }}."
+          runbook: docs/operating/MONITORING.md#cartwheelextensionlagging
+
       - alert: CartwheelDiskLow
         expr: |
           cartwheel_disk_free_bytes < 2 * cartwheel_disk_reserve_bytes

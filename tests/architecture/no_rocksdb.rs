@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 15] = [
+const WITHOUT_ROCKSDB: [&str; 16] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",
@@ -22,6 +22,7 @@ const WITHOUT_ROCKSDB: [&str; 15] = [
     "cartwheel-index",
     "cartwheel-counter",
     "cartwheel-tally",
+    "cartwheel-aggregate",
 ];
 /// The package that exists to see it: the check of the check.
 const WITH_ROCKSDB: &str = "cartwheel-storage";

@@ -255,7 +255,7 @@ fn a_panic_in_the_state_of_an_extension_does_not_fail_the_node_status() {
 
 fn extension_status(name: &str, state: ExtensionState) -> ExtensionStatus {
     let (name, restarts) = (name.to_owned(), 0);
-    ExtensionStatus { name, restarts, state }
+    ExtensionStatus { name, restarts, state, lag_ms: None }
 }
 
 /// Does to a key what it is told, as a client of its own node would.

@@ -6,6 +6,7 @@ mod bad_input;
 mod blocked_extension;
 mod bound_ports;
 mod cluster;
+mod consuming_extension;
 mod crowded_extension;
 mod crowded_node;
 mod duplicate_node;

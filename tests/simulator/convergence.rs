@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::config::RepairSection;
-use cartwheel::failpoints::switch_read_repair;
+use cartwheel::failpoints::{switch_read_repair, takeover};
 use cartwheel::version::{Dot, Record, RecordError};
 
 use crate::disk::{is_whole, named};
@@ -47,12 +47,13 @@ pub enum Alone {
     AntiEntropy,
 }
 
-/// Read repair is on again when a run ends, however it does.
+/// Read repair is on again, and no takeover is left, when a run ends, however it does.
 pub struct Switch;
 
 impl Drop for Switch {
     fn drop(&mut self) {
         switch_read_repair(true);
+        takeover::reset();
     }
 }
 

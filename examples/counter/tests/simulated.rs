@@ -2,7 +2,7 @@
 
 use cartwheel::bucket::Bucket;
 use cartwheel::message::client::ExtensionState;
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 use counter::GetCount;
 
 #[test]
@@ -52,9 +52,7 @@ async fn put_twenty_carts(cluster: &Cluster) -> ClientResult {
     let client = cluster.client_of([1], 4).await.unrecorded().clone();
     let policy = Bucket { name: "carts".to_owned(), feed_retention_ms: 600_000, ..Bucket::default_bucket(3) };
     // This needs a majority of the nodes up.
-    while client.create_bucket(policy.clone()).await.is_err() {
-        cluster.sleep(millis(100)).await;
-    }
+    cluster.retry(async || client.create_bucket(policy.clone()).await).await?;
     cluster.until(secs(9)).await;
     for number in 0..20 {
         client.bucket("carts").put(format!("cart:{number}"), "milk").await?;

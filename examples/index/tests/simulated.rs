@@ -68,9 +68,7 @@ async fn move_users(cluster: Cluster) -> ClientResult {
     let default = BucketPolicy::default_bucket(3);
     let users =
         BucketPolicy { name: "users".into(), conflict: ConflictRule::Lww, feed_retention_ms: 600_000, ..default };
-    while client.create_bucket(users.clone()).await.is_err() {
-        cluster.sleep(millis(100)).await;
-    }
+    cluster.retry(async || client.create_bucket(users.clone()).await).await?;
     let mut dice = cluster.dice();
     while cluster.now() < secs(15) {
         let put = client.bucket("users").put(format!("user-{}", dice.below(60)), *dice.pick(&CITIES));

@@ -208,6 +208,22 @@ impl Cluster {
         self.sleep(time.saturating_sub(now())).await;
     }
 
+    /// Repeats a request of the plain client until it succeeds, or fails with an error that no retry can cure.
+    pub async fn retry<T>(
+        &self,
+        mut request: impl AsyncFnMut() -> Result<T, cartwheel_client::Error>,
+    ) -> Result<T, cartwheel_client::Error> {
+        use cartwheel_client::ErrorKind::{OutcomeUnknown, Retry, RetryElsewhere};
+        loop {
+            match request().await {
+                Err(error) if matches!(error.kind(), Retry | RetryElsewhere | OutcomeUnknown) => {
+                    self.sleep(Duration::from_millis(100)).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
     /// These nodes lose power in the next step, as by [`Fault::Crash`], until all is healed.
     pub fn crash(&self, nodes: &[u64]) {
         self.progress.crashes.borrow_mut().extend(nodes);

@@ -85,6 +85,10 @@ impl Drawing<'_> {
             FaultKind::ZoneOutage => self.zone_outage(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
+            FaultKind::Takeover => {
+                let length = Duration::from_millis(self.dice.between(5_000, 8_000));
+                vec![(at, Fault::Takeover(self.node(), length))]
+            }
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
             FaultKind::Hold => {
                 let pair = vec![self.pair()];

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use cartwheel::failpoints::takeover;
+use cartwheel::node::NodeId;
 use turmoil::Sim;
 
 use super::duplicate::Duplicate;
@@ -178,6 +180,7 @@ impl FaultInjector {
             Fault::UnreadableData { node, times } => {
                 self.disk(*node).store.fail_data_reads(*times);
             }
+            Fault::Takeover(node, length) => takeover::arm(NodeId(*node), *length),
             Fault::KillClient(client) => self.kill_client(sim, client),
             Fault::Machine(node, fault) => self.machine(sim, *node, *fault),
             Fault::SteadyDisks => self.disks.iter().for_each(|disk| disk.store.make_steady()),

@@ -90,6 +90,8 @@ pub enum FaultKind {
     ZoneOutage,
     /// The syncs of two or more disks hang or are slow, one disk after the other, and recover together.
     SickDisks,
+    /// A [`Fault::Takeover`](super::Fault::Takeover) of 5 to 8 seconds. The random mix has no extension, and never draws it.
+    Takeover,
 }
 
 impl FaultKind {

@@ -58,6 +58,12 @@ impl Mix {
         mix.partitions(2).machines(3)
     }
 
+    /// The everyday faults, and consumers of a change feed that overlap, so that a stale write arrives after a newer one.
+    /// A stalled write may arrive 8 seconds after the last fault and the last event.
+    pub fn takeovers() -> Self {
+        Self::everyday().weight(FaultKind::Takeover, 50)
+    }
+
     /// Slow links and every shape of partition, each so often beside the other faults.
     pub fn partitions(self, weight: u64) -> Self {
         let mix = self.weight(FaultKind::CutOneWay, 2 * weight);

@@ -169,6 +169,10 @@ pub enum Fault {
         /// How many reads fail.
         times: u32,
     },
+    /// The next write of a node's extensions stalls for so long before it is sent, and all other nodes consume all
+    /// shares meanwhile. The stalled consumer then resumes from the stored cursor, as after a crash. One write stalls at
+    /// a time.
+    Takeover(u64, Duration),
     /// The process of a client dies, with its connections and all that it has under way, and begins
     /// anew in the same moment, knowing nothing. One that is done stays done.
     KillClient(String),
@@ -236,6 +240,7 @@ impl Fault {
             Self::CorruptUnshared { .. } => "corrupt what is not shared",
             Self::Unreadable { .. } => "unreadable",
             Self::UnreadableData { .. } => "unreadable data",
+            Self::Takeover(..) => "takeover",
             Self::KillClient(_) => "kill a client",
             Self::Readable => "readable",
             Self::SteadyDisks => "steady disks",
@@ -288,6 +293,7 @@ impl Fault {
             | Self::DelayReads(node, _)
             | Self::StartDuplicate(node)
             | Self::Stop(node)
+            | Self::Takeover(node, _)
             | Self::Machine(node, _)
             | Self::Fail(node, _)
             | Self::Corrupt { node, .. }
