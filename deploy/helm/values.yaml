@@ -49,6 +49,8 @@ storage:
   size: 50Gi
   # Empty: the default class.
   className: ""
+  # Declares that the class encrypts its volumes, so that the DynamoDB API accepts SSESpecification. It encrypts nothing.
+  encrypted: false
 
 redis:
   # The Redis protocol on port 7403, with TLS.

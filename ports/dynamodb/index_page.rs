@@ -13,7 +13,7 @@ use cartwheel_dynamodb_api::{MAX_PAGE_BYTES, Range};
 use cartwheel_items::{Item, Outline, encode_item, is_projected, item_size};
 
 use crate::index_entries::{NamedItem, decoded};
-use crate::keys::{KeyRange, entry_key, sort_part};
+use crate::keys::{KeyRange, entry_key, parse_entry, sort_part};
 use crate::last_key;
 
 pub struct IndexPage<'a> {
@@ -23,22 +23,37 @@ pub struct IndexPage<'a> {
     /// The sort keys of a query's entries, or the whole keys of a scan's entries.
     keys: KeyRange,
     limit: usize,
+    /// Whether the page keeps whole items, whatever the index projects.
+    pub fetches: bool,
     /// The keys of the items in `passed` and `ahead`.
     found: BTreeSet<Bytes>,
     /// The items up to the last entry that was read, by the keys of their present entries.
     passed: BTreeMap<Bytes, Bytes>,
     passed_bytes: usize,
-    /// The items that have moved beyond the last entry that was read, with their sizes.
+    /// The items that have moved beyond the last entry that was read, with their sizes: at most a page of them.
     ahead: BTreeMap<Bytes, (Bytes, usize)>,
+    ahead_bytes: usize,
 }
 
 impl<'a> IndexPage<'a> {
     pub fn new(schema: &'a TableSchema, index: &'a Index, range: Range<'a>, keys: KeyRange, limit: usize) -> Self {
         let (found, passed, ahead) = Default::default();
-        Self { schema, index, range, keys, limit, found, passed, passed_bytes: 0, ahead }
+        Self {
+            schema,
+            index,
+            range,
+            keys,
+            limit,
+            fetches: false,
+            found,
+            passed,
+            passed_bytes: 0,
+            ahead,
+            ahead_bytes: 0,
+        }
     }
 
-    /// Adds an item unless it is outside the range, or in the page already. Returns the bytes that the page keeps of it.
+    /// Adds an item unless it is outside the range, or in the page already. Returns by how many bytes the page has grown.
     pub fn add(&mut self, NamedItem { entry, key, mut stored, outline }: NamedItem) -> Result<usize, RequestError> {
         let Outline { mut size, attributes: item, .. } = outline;
         let mut place = entry_key(self.index, &key, &item);
@@ -62,14 +77,37 @@ impl<'a> IndexPage<'a> {
             return Ok(0);
         }
         // A page of small projections may have thousands of large items.
-        if self.index.projection != IndexProjection::All {
+        if self.index.projection != IndexProjection::All && !self.fetches {
             let mut item = decoded(&stored)?;
             item.retain(|name, _| is_projected(name, self.index, self.schema));
             (stored, size) = (encode_item(&item).into(), item_size(&item));
         }
         let len = stored.len();
         self.ahead.insert(place, (stored, size));
-        Ok(len)
+        self.ahead_bytes += size;
+        Ok(len.saturating_sub(self.drop_furthest()))
+    }
+
+    /// Drops the items of `ahead` that have a full page of `ahead` before them, and returns their stored bytes. The items
+    /// of `passed` don't count, since they may sort after an item that has moved back.
+    fn drop_furthest(&mut self) -> usize {
+        let (is_reversed, mut dropped) = (self.is_reversed(), 0);
+        loop {
+            let is_over_limit = self.ahead.len() > self.limit;
+            let Some(furthest) = (if is_reversed { self.ahead.first_entry() } else { self.ahead.last_entry() }) else {
+                return dropped;
+            };
+            let size = furthest.get().1;
+            if !is_over_limit && self.ahead_bytes - size < MAX_PAGE_BYTES {
+                return dropped;
+            }
+            let (place, (stored, _)) = furthest.remove_entry();
+            self.ahead_bytes -= size;
+            dropped += stored.len();
+            if let Some((_, key)) = parse_entry(&place) {
+                self.found.remove(&key);
+            }
+        }
     }
 
     /// Moves the items that sort up to `entry` from `ahead` to `passed`. Call it once all entries up to it are added.
@@ -81,6 +119,7 @@ impl<'a> IndexPage<'a> {
                 return;
             }
             let (place, (stored, size)) = next.remove_entry();
+            self.ahead_bytes -= size;
             self.passed_bytes += size;
             self.passed.insert(place, stored);
         }
@@ -97,12 +136,13 @@ impl<'a> IndexPage<'a> {
         let Range::Query { partition, .. } = self.range else {
             return None;
         };
+        self.pass(entry);
         if self.is_full() {
             return None;
         }
         let reached = last_key::of_entry(self.schema, self.index, partition, entry)?;
-        self.pass(entry);
         self.ahead.clear();
+        self.ahead_bytes = 0;
         Some(reached)
     }
 
@@ -169,6 +209,12 @@ mod tests {
     fn an_item_that_has_moved_ahead_hides_no_item_before_its_new_place() {
         assert_eq!(names(&[(1, 10, 90), (2, 20, 20), (3, 30, 30), (4, 40, 40)], 2, false), [2, 3]);
         assert_eq!(names(&[(4, 40, 5), (3, 30, 30), (2, 20, 20)], 1, true), [3]);
+    }
+
+    #[test]
+    fn a_page_keeps_only_the_nearest_of_the_items_that_have_moved_ahead() {
+        assert_eq!(names(&[(1, 10, 90), (2, 11, 70), (3, 12, 95), (4, 13, 80)], 2, false), [2, 4]);
+        assert_eq!(names(&[(1, 93, 10), (2, 92, 30), (3, 91, 5), (4, 90, 20)], 2, true), [2, 4]);
     }
 
     #[test]

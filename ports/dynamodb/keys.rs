@@ -14,17 +14,10 @@ use cartwheel::table::{Index, KeySchema, TableSchema};
 use cartwheel_items::{Item, SortCondition, Value, has_key, segment_hash, segment_range};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use cartwheel_items::{item_key, item_partition};
+
 /// Ends the sort key of an entry, in which each zero byte is followed by 0xff. A shorter sort key then sorts first.
 const TERMINATOR: [u8; 2] = [0, 1];
-
-/// The key of an item; `None` unless the item has a valid primary key.
-pub fn item_key(schema: &TableSchema, item: &Item) -> Option<Bytes> {
-    let (partition, sort) = values_of(&schema.key, item)?;
-    let mut key = item_partition(partition);
-    key.push(SORT_KEY_SEPARATOR);
-    key.extend(sort.map(bytes_of).unwrap_or_default());
-    Some(key.into())
-}
 
 /// The keys of the entries that an item has in the global indexes of its table.
 pub fn entry_keys(schema: &TableSchema, key: &[u8], item: &Item) -> Vec<Bytes> {
@@ -55,34 +48,6 @@ pub fn parse_entry(entry: &Bytes) -> Option<(u32, Bytes)> {
     let end = sort.windows(2).position(|pair| pair == TERMINATOR)? + TERMINATOR.len();
     split_key(&sort[end..])?;
     Some((u32::from_str_radix(number, 16).ok()?, entry.slice_ref(&sort[end..])))
-}
-
-pub fn item_partition(value: &Value) -> Vec<u8> {
-    let mut key = format!("{:06x}:", segment_hash(value)).into_bytes();
-    for byte in bytes_of(value) {
-        match byte {
-            b'%' => key.extend(b"%25"),
-            SORT_KEY_SEPARATOR => key.extend(b"%2F"),
-            _ => key.push(byte),
-        }
-    }
-    key
-}
-
-/// The bytes of the value from which [`item_partition`] has made a partition key.
-pub fn partition_bytes(partition: &[u8]) -> Option<Vec<u8>> {
-    let mut rest = partition.splitn(2, |byte| *byte == b':').nth(1)?;
-    let mut bytes = Vec::new();
-    loop {
-        let (byte, after) = match rest {
-            [b'%', b'2', b'5', after @ ..] => (b'%', after),
-            [b'%', b'2', b'F', after @ ..] => (SORT_KEY_SEPARATOR, after),
-            [byte, after @ ..] => (*byte, after),
-            [] => return Some(bytes),
-        };
-        bytes.push(byte);
-        rest = after;
-    }
 }
 
 /// The bytes of the index's sort key in an entry.
@@ -222,6 +187,7 @@ pub mod tests {
             created_ms: 0,
             revision: 1,
             is_protected: false,
+            ttl_delay_ms: 0,
             settings: String::new(),
         }
     }

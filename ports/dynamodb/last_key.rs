@@ -1,21 +1,14 @@
 //! The `LastEvaluatedKey` of a page that ends at a key without an item, which only the stored key can tell.
 
 use bytes::Bytes;
-use cartwheel::key::split_key;
 use cartwheel::table::{Index, KeyAttribute, TableSchema};
-use cartwheel_items::{Item, Value};
+use cartwheel_items::{Item, Value, key_attributes};
 
-use crate::keys::{entry_sort_bytes, parse_entry, partition_bytes};
+use crate::keys::{entry_sort_bytes, parse_entry};
 
 /// The key attributes of the item with this stored key; `None` if no item can have the key.
 pub fn of_item(schema: &TableSchema, key: &[u8]) -> Option<Item> {
-    let (partition, sort) = split_key(key)?;
-    let mut item = Item::new();
-    insert(&mut item, &schema.key.partition, &partition_bytes(partition)?)?;
-    if let Some(attribute) = &schema.key.sort {
-        insert(&mut item, attribute, sort)?;
-    }
-    Some(item)
+    key_attributes(&schema.key, key)
 }
 
 /// The key attributes, of the table and of the index, of an entry. The entry has only a hash of `partition`.

@@ -28,7 +28,7 @@ mod writes;
 
 pub use indexer::{is_indexer_position, start_indexer};
 pub use invocation::command_of;
-pub use keys::{entry_keys, item_key};
+pub use keys::{entry_keys, item_key, parse_entry};
 pub use moved_entries::MovedEntries;
 pub use port::start_port;
 pub use rules::item_rules;

@@ -24,6 +24,12 @@ use crate::store::ClusterStore;
 
 const JSON: &str = "application/x-amz-json-1.0";
 
+/// An error in the format of STS and IAM, which Terraform asks for the account of its access key.
+const NO_ACCOUNTS: &str = "<ErrorResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><Error><Type>Sender</Type>\
+    <Code>InvalidAction</Code><Message>This is the DynamoDB API of Cartwheel, which has no STS and no IAM. In \
+    Terraform's AWS provider, set skip_credentials_validation = true and skip_requesting_account_id = true.</Message>\
+    </Error></ErrorResponse>";
+
 /// The port may have this many key requests in flight for each shard, over all connections. Further requests wait.
 const REQUESTS_PER_SHARD: usize = 1024;
 
@@ -35,7 +41,12 @@ pub async fn start_port(
     moved: MovedEntries,
 ) -> Result<Option<HttpServer>, ListenError> {
     let credits = REQUESTS_PER_SHARD * usize::from(gateway.shards());
-    let port = Port { gateway: gateway.with_credits(credits), moved, refused: SharedStats::default() };
+    let port = Port {
+        gateway: gateway.with_credits(credits),
+        moved,
+        refused: SharedStats::default(),
+        has_encrypted_volume: config.storage.encrypted_volume,
+    };
     HttpServer::start_dynamodb(config, runtime, gateway, Box::new(port)).await
 }
 
@@ -43,12 +54,17 @@ struct Port {
     gateway: Gateway,
     moved: MovedEntries,
     refused: SharedStats<RefusedAttempts>,
+    has_encrypted_volume: bool,
 }
 
 impl Service for Port {
     fn respond<'a>(&'a self, peer: &'a Peer, request: Request<Incoming>) -> LocalBoxFuture<'a, Response> {
         Box::pin(async move {
             let (head, mut body) = request.into_parts();
+            if asks_for_an_account(&head) {
+                let response = body::response(StatusCode::BAD_REQUEST, "text/xml", NO_ACCOUNTS);
+                return after_refusal(response, &mut body).await;
+            }
             // Signatures are verified only for `POST /` without a query, so no other request may reach an operation.
             if head.method != Method::POST || head.uri.path() != "/" || head.uri.query().is_some() {
                 return self.probe(&head);
@@ -58,13 +74,9 @@ impl Service for Port {
                 Err(error) => (None, Err(error)),
             };
             self.count(operation_of(&head), reply.as_ref().err());
-            // A refused request may leave its body unread, and the connection can't be reused before that is consumed.
-            let is_read = caller.is_some() || body::discard(&mut body, 2 * BODY_LEN_MAX).await;
-            let mut response = self.response(caller, reply);
-            if !is_read {
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            }
-            response
+            let is_read = caller.is_some();
+            let response = self.response(caller, reply);
+            if is_read { response } else { after_refusal(response, &mut body).await }
         })
     }
 }
@@ -93,7 +105,7 @@ impl Port {
         }
         let region = Signature::of(head).map_or("us-east-1", |signature| signature.region);
         let session = Session::new(&self.gateway, &self.moved, caller, &*peer.has_left);
-        let store = ClusterStore { session, invocation, region };
+        let store = ClusterStore { session, invocation, region, has_encrypted_volume: self.has_encrypted_volume };
         let reply = run(&store, operation, body).await;
         self.gateway.end_trace(&store.session.caller, "dynamodb", || operation.to_owned());
         if reply.as_ref().is_err_and(has_had_no_effect) {
@@ -130,6 +142,20 @@ impl Port {
         }
         response
     }
+}
+
+/// A refused request may leave its body unread, and the connection can't be reused before that is consumed.
+async fn after_refusal(mut response: Response, unread: &mut Incoming) -> Response {
+    if !body::discard(unread, 2 * BODY_LEN_MAX).await {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+/// Whether the request is signed for STS or IAM. Neither has a target, which spares other requests the parsing.
+fn asks_for_an_account(head: &Parts) -> bool {
+    !head.headers.contains_key("x-amz-target")
+        && Signature::of(head).is_ok_and(|signature| matches!(signature.scope.split('/').nth(2), Some("sts" | "iam")))
 }
 
 /// Empty if the request names no operation of DynamoDB or its Streams.

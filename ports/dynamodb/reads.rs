@@ -32,7 +32,9 @@ const PROGRESS_AFTER: Duration = Duration::from_secs(5);
 
 /// A scan of small items gets more of them at once, since each round of gets wakes the threads of two owners.
 const SCAN_BYTES_AT_ONCE: usize = 256 * 1024;
-const SCAN_ITEMS_AT_ONCE_MAX: usize = 256;
+
+/// Large items may follow small ones, so one round of gets may still take this many times 400 KiB.
+const SCAN_ITEMS_AT_ONCE_MAX: usize = 64;
 
 pub struct Reader<'a, F> {
     /// The caller's role and the table's rate limit were checked before.
@@ -229,7 +231,9 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
     }
 
     fn index_page(&self, index: &'a Index, keys: KeyRange) -> IndexPage<'a> {
-        IndexPage::new(&self.read.table.schema, index, self.read.range, keys, self.read.limit)
+        let mut page = IndexPage::new(&self.read.table.schema, index, self.read.range, keys, self.read.limit);
+        page.fetches = self.read.fetches;
+        page
     }
 
     /// Adds the items of the next entries to a page, until it is full.

@@ -140,13 +140,16 @@ fn stored_expiry(schema: &TableSchema, value: &[u8], now: WallTime) -> Option<u6
     expiry_of(schema, &decode_item(value).ok()?, now)
 }
 
-/// When an item expires, in milliseconds since 1970.
+/// When an item vanishes, in milliseconds since 1970: the table's delay after the time in its attribute.
 pub fn expiry_of(schema: &TableSchema, item: &Item, now: WallTime) -> Option<u64> {
     let Value::Number(seconds) = item.get(&schema.ttl.as_ref()?.attribute)? else {
         return None;
     };
     let expires_ms = seconds.floor_u64()?.checked_mul(1000)?;
-    (expires_ms > now.0.saturating_sub(EXPIRY_AGE_MAX_MS)).then_some(expires_ms)
+    if expires_ms <= now.0.saturating_sub(EXPIRY_AGE_MAX_MS) {
+        return None;
+    }
+    expires_ms.checked_add(schema.ttl_delay_ms)
 }
 
 /// Evaluates a write against the stored item, with the changes of its index entries. `None` if the write or the stored

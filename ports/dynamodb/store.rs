@@ -26,6 +26,7 @@ pub struct ClusterStore<'a> {
     pub session: Session<'a>,
     pub invocation: Invocation,
     pub region: &'a str,
+    pub has_encrypted_volume: bool,
 }
 
 impl Store for ClusterStore<'_> {
@@ -35,6 +36,10 @@ impl Store for ClusterStore<'_> {
 
     fn region(&self) -> &str {
         self.region
+    }
+
+    fn has_encrypted_volume(&self) -> bool {
+        self.has_encrypted_volume
     }
 
     fn reserve(&self, bytes: usize) -> Result<(), Error> {

@@ -40,8 +40,9 @@ def first_ids(client, table, limit):
 
 
 def test_after_the_activation_the_index_is_stored_and_serves_a_partition_key_of_any_size(tmp_path):
-    settings = SETTINGS | {"cluster.founding_version": 2}
-    with LocalCluster(tmp_path, nodes=1, settings=settings) as node:
+    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
+    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
+    with LocalCluster(tmp_path, nodes=1, settings=SETTINGS) as node:
         client = connect(url_of(node))
         create(client, "notes")
         for number in range(90):
@@ -91,5 +92,8 @@ def test_no_file_has_an_old_index_key_after_an_erasure(tmp_path):
         client.delete_table(TableName="drafts")
         assert stored(titles) == [True] * 4
         node.run("erase", "--wait")
+        # RocksDB's manifest names the first and the last key of each deleted table until the next start.
+        node.stop(1)
+        node.restart(1)
         assert first_ids(client, "notes", 9) == ["1"]
     assert stored(titles) == [False, False, False, True]

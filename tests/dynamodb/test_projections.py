@@ -45,6 +45,11 @@ def test_a_global_index_refuses_to_select_what_it_does_not_project(client, order
             read(ProjectionExpression="price, box.a, box.b, #n", ExpressionAttributeNames={"#n": "note"})
 
 
+def test_a_local_index_fetches_what_it_does_not_project(client, orders):
+    items = query(client, "ada", TableName=orders, IndexName="local", ProjectionExpression="note")["Items"]
+    assert [len(own["note"]["S"]) for own in items] == [1, 1, 5000]
+
+
 def test_a_local_index_is_charged_whole_read_units_for_each_item_that_it_fetches(client, orders):
     def units(key, **options):
         """Of the index, of the table, and in all."""

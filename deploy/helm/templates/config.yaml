@@ -41,6 +41,9 @@ data:
     {{- if $.Values.dynamodb.enabled }}
     listen.dynamodb = "0.0.0.0:7404"
     {{- end }}
+    {{- if $.Values.storage.encrypted }}
+    storage.encrypted_volume = true
+    {{- end }}
     tls.ca = "ca.crt"
     tls.certificate = "node.crt"
     tls.key = "node.key"

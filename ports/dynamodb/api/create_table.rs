@@ -22,7 +22,7 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     table_names::required(request)?;
     let name = table_names::of_part(root, &mut violations)?;
     violations.check()?;
-    let schema = read_schema(root, store.now_ms())?;
+    let schema = read_schema(store, root)?;
     let tags = tags::read(request)?;
     let stream = request.get("StreamSpecification");
     if stream.has("StreamViewType") {
@@ -43,9 +43,9 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     Ok(reply_with("TableDescription", &describe(store, &table, TableSize::default())))
 }
 
-fn read_schema(root: Member, created_ms: u64) -> Result<TableSchema, Error> {
+fn read_schema(store: &impl Store, root: Member) -> Result<TableSchema, Error> {
     let mut violations = Violations::default();
-    let options = Options::read(root, &mut violations)?;
+    let options = Options::read(store, root, &mut violations)?;
     let key = KeyDefinition::read(root, 2, &mut violations)?;
     let attributes = read_attributes(violations.require(root.get("AttributeDefinitions")), &mut violations)?;
     let globals = read_indexes(root, "GlobalSecondaryIndexes", IndexKind::Global, &mut violations)?;
@@ -56,9 +56,10 @@ fn read_schema(root: Member, created_ms: u64) -> Result<TableSchema, Error> {
         key: key.resolve(&attributes)?,
         indexes: Vec::new(),
         ttl: None,
-        created_ms,
+        created_ms: store.now_ms(),
         revision: 0,
         is_protected: options.is_protected == Some(true),
+        ttl_delay_ms: 0,
         settings: String::new(),
     };
     for definition in locals.iter().chain(&globals) {
@@ -120,6 +121,7 @@ fn settings(options: &Options, globals: &[IndexDefinition]) -> Result<Settings, 
         )));
     }
     let mut settings = Settings { class: options.class.map(str::to_owned), ..Settings::default() };
+    settings.is_encrypted = options.is_encrypted.filter(|is_enabled| *is_enabled);
     settings.table.merge(options.throughput);
     for index in globals {
         check_index_billing(index.name, index.throughput, settings.table)?;

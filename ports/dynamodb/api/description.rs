@@ -37,6 +37,10 @@ pub fn describe(store: &impl Store, table: &Table, size: TableSize) -> Value {
     if let Some(class) = &settings.class {
         description["TableClassSummary"] = json!({"TableClass": class});
     }
+    // A restore may have brought the table to volumes that are not encrypted.
+    if settings.is_encrypted == Some(true) && store.has_encrypted_volume() {
+        description["SSEDescription"] = json!({"Status": "ENABLED"});
+    }
     for (member, is_global) in [("GlobalSecondaryIndexes", true), ("LocalSecondaryIndexes", false)] {
         let mut indexes = schema.indexes.iter().filter(|index| index.is_global == is_global).peekable();
         if indexes.peek().is_some() {

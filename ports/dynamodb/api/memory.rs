@@ -129,6 +129,10 @@ impl Store for MemoryStore {
         Ok(())
     }
 
+    fn has_encrypted_volume(&self) -> bool {
+        false
+    }
+
     fn region(&self) -> &str {
         "us-east-1"
     }

@@ -187,15 +187,15 @@ impl<'a> Source<'a> {
     async fn read(&self, store: &impl Store, range: Range<'_>) -> Result<Vec<u8>, Error> {
         self.check_keys_are_scalars()?;
         self.check_selection_is_projected()?;
-        let Self { request, table, index, .. } = *self;
+        let Self { request, table, index, fetches, .. } = *self;
         let mut page = Page::default();
         let mut taken = Ok(());
         let take = |stored: &[u8]| {
             taken = self.take(stored, &mut page);
             if taken.is_ok() && page.last_key.is_none() { Wants::More } else { Wants::NoMore }
         };
-        let reached =
-            store.read(Read { table, index, range, after: request.after.as_ref(), limit: request.limit }, take).await?;
+        let read = Read { table, index, range, after: request.after.as_ref(), limit: request.limit, fetches };
+        let reached = store.read(read, take).await?;
         taken?;
 
         let rate = Rate::of_read(request.is_consistent);

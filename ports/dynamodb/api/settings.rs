@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::constraints::{Member, Violations};
 use crate::error::Error;
+use crate::store::Store;
 
 pub const MAX_UNITS: i64 = 1_000_000_000_000;
 pub const PROVISIONED: [&str; 2] = ["ReadCapacityUnits", "WriteCapacityUnits"];
@@ -48,6 +49,8 @@ pub struct Settings {
     pub table: Throughput,
     pub indexes: BTreeMap<String, Throughput>,
     pub class: Option<String>,
+    /// `Some(true)` if `SSESpecification` has enabled encryption, and otherwise left out.
+    pub is_encrypted: Option<bool>,
 }
 
 impl Settings {
@@ -124,28 +127,44 @@ pub struct Options<'a> {
     pub throughput: Throughput,
     pub class: Option<&'a str>,
     pub is_protected: Option<bool>,
+    pub is_encrypted: Option<bool>,
 }
 
 impl<'a> Options<'a> {
-    pub fn read(root: Member<'_, 'a>, violations: &mut Violations) -> Result<Self, Error> {
+    pub fn read(store: &impl Store, root: Member<'_, 'a>, violations: &mut Violations) -> Result<Self, Error> {
         refuse_unsupported(root.json)?;
+        let is_encrypted = read_encryption(store, root.json)?;
         let mode = violations.one_of(root.get("BillingMode"), &["PROVISIONED", "PAY_PER_REQUEST"])?;
         Ok(Self {
             mode: mode.map(|mode| if mode == "PROVISIONED" { BillingMode::Provisioned } else { BillingMode::OnDemand }),
             throughput: Throughput::read(root, violations)?,
             class: violations.one_of(root.get("TableClass"), &["STANDARD", "STANDARD_INFREQUENT_ACCESS"])?,
             is_protected: root.json.get("DeletionProtectionEnabled").flag()?,
+            is_encrypted,
         })
     }
+}
+
+/// `Enabled` of `SSESpecification`. Only the volumes of the nodes can be encrypted, and by no key that a client names.
+fn read_encryption(store: &impl Store, request: Json) -> Result<Option<bool>, Error> {
+    let specification = request.get("SSESpecification").object()?;
+    let is_enabled = specification.get("Enabled").flag()?;
+    if is_enabled == Some(true) && !store.has_encrypted_volume() {
+        return Err(Error::invalid(
+            "SSESpecification needs encrypted volumes: encrypt the volumes of the nodes, and then set \
+             storage.encrypted_volume = true in each node's configuration",
+        ));
+    }
+    if is_enabled == Some(true) && specification.has("KMSMasterKeyId") {
+        return Err(Error::unsupported("KMSMasterKeyId", "KMS keys; leave the key out"));
+    }
+    Ok(is_enabled)
 }
 
 /// Refuses the features that Cartwheel lacks. Clients rely on their effect, so they can't just be stored and reported.
 fn refuse_unsupported(request: Json) -> Result<(), Error> {
     if request.get("StreamSpecification").object()?.get("StreamEnabled").flag()? == Some(true) {
         return Err(Error::unsupported("StreamSpecification", "DynamoDB Streams"));
-    }
-    if request.get("SSESpecification").object()?.get("Enabled").flag()? == Some(true) {
-        return Err(Error::unsupported("SSESpecification", "KMS keys; encrypt the disks of the nodes"));
     }
     for (member, feature) in [
         ("VectorIndexes", "vector indexes"),

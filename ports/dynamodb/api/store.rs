@@ -52,6 +52,8 @@ pub struct Read<'a> {
     pub after: Option<&'a Item>,
     /// The most items that the caller will take.
     pub limit: usize,
+    /// Whether the caller needs the attributes that a local index doesn't project.
+    pub fetches: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -94,6 +96,9 @@ pub trait Store {
 
     /// The region of the request's signature, for ARNs.
     fn region(&self) -> &str;
+
+    /// Whether the operator has declared this node's volume encrypted.
+    fn has_encrypted_volume(&self) -> bool;
 
     /// Counts memory for the caller until the end of the request, or fails if its share has no room.
     fn reserve(&self, bytes: usize) -> Result<(), Error>;

@@ -45,7 +45,7 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     let mut violations = Violations::default();
     let change = TableChange {
         name: table_names::of_table(request)?,
-        options: Options::read(root, &mut violations)?,
+        options: Options::read(store, root, &mut violations)?,
         attributes: read_attributes(root.get("AttributeDefinitions"), &mut violations)?,
         indexes: read_index_changes(root.get("GlobalSecondaryIndexUpdates"), &mut violations)?,
     };
@@ -127,6 +127,9 @@ impl TableChange<'_> {
         check_index_limits(&schema)?;
         if let Some(class) = self.options.class {
             settings.class = Some(class.to_owned());
+        }
+        if let Some(is_enabled) = self.options.is_encrypted {
+            settings.is_encrypted = is_enabled.then_some(true);
         }
         schema.is_protected = self.options.is_protected.unwrap_or(schema.is_protected);
         schema.settings = settings.encode();

@@ -186,7 +186,7 @@ pub fn write_text(out: &mut Vec<u8>, text: &str) {
     }
 }
 
-fn write_all<T>(
+pub(crate) fn write_all<T>(
     out: &mut Vec<u8>,
     brackets: &[u8; 2],
     parts: impl IntoIterator<Item = T>,

@@ -26,7 +26,7 @@ fn exactly_the_unsupported_operations_are_refused_by_name() {
 fn features_that_would_have_no_effect_are_refused() {
     let table = Fixture::new();
     assert_refused(table.call("CreateTable", json!({"StreamSpecification": {"StreamEnabled": true}})), "Streams");
-    assert_refused(table.call("UpdateTable", json!({"SSESpecification": {"Enabled": true}})), "KMS");
+    assert_refused(table.call("UpdateTable", json!({"SSESpecification": {"Enabled": true}})), "encrypted_volume");
     assert_refused(table.call("CreateTable", json!({"VectorIndexes": [{}]})), "vector");
     assert_refused(add_index(&table, &["a", "b", "c"]), "multi-attribute");
 }
