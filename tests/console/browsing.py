@@ -37,3 +37,12 @@ def node_row(page, node):
 def read_key(page, key):
     page.get_by_label("Key", exact=True).fill(key)
     page.get_by_role("button", name="Read", exact=True).click()
+
+
+def press(page, name):
+    page.get_by_role("button", name=name, exact=True).click()
+
+
+def query(page, partition_key):
+    page.get_by_label("Partition key").fill(partition_key)
+    press(page, "Query")

@@ -11,8 +11,8 @@ SETTINGS = {"node.shards": 1, "storage.reserve_bytes": 1_000_000, "listen.drain_
 
 
 class Cluster(LocalCluster):
-    def __init__(self, directory, **options):
-        super().__init__(directory, settings=SETTINGS, **options)
+    def __init__(self, directory, settings=None, **options):
+        super().__init__(directory, settings=SETTINGS | (settings or {}), **options)
 
     def url(self, node=1):
         return self.http_urls[node - 1]

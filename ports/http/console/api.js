@@ -32,10 +32,12 @@ export function forgetLogin() {
   authorization = null;
 }
 
-async function exchange(path) {
+async function exchange(path, { method, headers, body } = {}) {
   try {
     const response = await fetch(path, {
-      headers: authorization ? { Authorization: authorization } : {},
+      method,
+      body,
+      headers: { ...headers, ...(authorization && { Authorization: authorization }) },
       // Otherwise the browser answers a 401 with its own dialog, and then caches the password.
       credentials: "omit",
       cache: "no-store",
@@ -50,9 +52,19 @@ async function exchange(path) {
   }
 }
 
-function parse(text) {
+/** Keeps the text of each number that JavaScript would change, such as one of 38 digits, for `JSON.stringify`. */
+function keepDigits(_, value, { source }) {
+  return typeof value === "number" && String(value) !== source ? JSON.rawJSON(source) : value;
+}
+
+/** Whether the node is to decode the bucket's keys and values. A browser that would round numbers shows stored ones. */
+function isDecoded(bucket) {
+  return "rawJSON" in JSON && (Boolean(bucket.table) || bucket.redis_database !== undefined);
+}
+
+function parse(text, reviver) {
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, reviver);
   } catch {
     return null;
   }
@@ -62,21 +74,43 @@ export async function get(path) {
   return bodyOf(await exchange(path));
 }
 
-function bodyOf({ response, text }) {
-  const body = parse(text);
+function bodyOf({ response, text }, reviver) {
+  const body = parse(text, reviver);
   // The verdict "unavailable" comes with the status 503, and is a reply like any other.
   if (body !== null && (response.ok || body.verdict)) return body;
   throw new ApiError(response.status, body?.detail ?? `Unexpected reply with HTTP status ${response.status}.`);
 }
 
+function bucketPath({ name }) {
+  return `/v1/buckets/${encodeURIComponent(name)}`;
+}
+
+function toBase64Url(bytes) {
+  return toBase64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+}
+
+/** The end of a key's path. A stored key travels in base64url, because a browser would resolve ".." as a path. */
+function keyPath({ bytes, typed }) {
+  return bytes ? `${toBase64Url(bytes)}?encoding=base64url` : `${encodeURIComponent(typed)}?`;
+}
+
+/** A read of keys or values, at a path that has a query already. */
+async function readData(bucket, path, headers) {
+  const reply = await exchange(isDecoded(bucket) ? `${path}&format=json` : path, { headers });
+  const body = bodyOf(reply, isDecoded(bucket) ? keepDigits : undefined);
+  // The version stays text, because a number would round it to 53 bits.
+  return { ...body, version: reply.response.headers.get("Cartwheel-Version") };
+}
+
 /** Up to `limit` keys. A busy node ends a page early, even without a key, so this follows the cursor for a while. */
 export async function listKeys(bucket, cursor, limit) {
-  const listed = { keys: [], next: cursor, incomplete: [] };
+  const listed = { keys: [], attributes: [], next: cursor, incomplete: [] };
   const deadline = Date.now() + LISTING_MS;
   do {
     const query = new URLSearchParams({ cursor: listed.next ?? "", limit: limit - listed.keys.length });
-    const page = await get(`/v1/buckets/${encodeURIComponent(bucket)}/keys?${query}`);
+    const page = await readData(bucket, `${bucketPath(bucket)}/keys?${query}`);
     listed.keys.push(...page.keys);
+    listed.attributes.push(...page.keys.map((_, index) => page.attributes?.[index]));
     listed.incomplete = [...new Set([...listed.incomplete, ...page.incomplete])];
     listed.next = page.next;
   } while (listed.next && listed.keys.length < limit && Date.now() < deadline);
@@ -86,15 +120,57 @@ export async function listKeys(bucket, cursor, limit) {
 /** Up to `limit` changes after the cursor, without waiting. An empty cursor starts now. */
 export function readChanges(bucket, cursor, limit) {
   const query = new URLSearchParams({ cursor, limit, from_now: true, wait_ms: 0 });
-  return get(`/v1/buckets/${encodeURIComponent(bucket)}/changes?${query}`);
+  return readData(bucket, `${bucketPath(bucket)}/changes?${query}`);
 }
 
-/** The key travels in base64url, because a browser would resolve a key such as ".." as a path. */
-export async function readKey(bucket, key) {
-  const encoded = toBase64(key).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-  const reply = await exchange(`/api/v1/buckets/${encodeURIComponent(bucket)}/keys/${encoded}?encoding=base64url`);
-  // The version stays text, because a number would round it to 53 bits.
-  return { ...bodyOf(reply), version: reply.response.headers.get("Cartwheel-Version") };
+/** With the context of a write, the read sees that write even if its quorums do not overlap. */
+export function readKey(bucket, key, context) {
+  const headers = context ? { "Cartwheel-Context": context } : {};
+  return readData(bucket, `/api${bucketPath(bucket)}/keys/${keyPath(key)}`, headers);
+}
+
+/** One page of a query. The bounds travel in the encoding of the partition key. */
+export function queryPartition(bucket, { partition, bounds, reverse }, cursor, limit) {
+  const query = new URLSearchParams({ cursor: cursor ?? "", limit, reverse });
+  for (const [name, text] of bounds) {
+    query.set(name, partition.bytes ? toBase64Url(new TextEncoder().encode(text)) : text);
+  }
+  return readData(bucket, `${bucketPath(bucket)}/partitions/${keyPath(partition)}&${query}`);
+}
+
+/** An item in DynamoDB JSON, whose numbers are strings. */
+export async function readStoredItem(bucket, key) {
+  const { values } = await get(`/api${bucketPath(bucket)}/keys/${keyPath(key)}`);
+  if (values.length === 0) throw new ApiError(404, "The item has been deleted since it was read.");
+  return JSON.parse(new TextDecoder().decode(fromBase64(values[0].value)));
+}
+
+/** Sends a write once, and returns its context. */
+async function write(bucket, key, request) {
+  const inDoubt = "The write may have taken effect: read the key before you repeat the write.";
+  const { response, text } = await exchange(`${bucketPath(bucket)}/keys/${keyPath(key)}`, request).catch((error) => {
+    throw new ApiError(0, `${error.message} ${inDoubt}`);
+  });
+  if (response.ok) return response.headers.get("Cartwheel-Context");
+  if (response.status === 412) {
+    throw new ApiError(412, "Nothing was written, because the item has changed since it was read. Read it again.");
+  }
+  const detail = parse(text)?.detail ?? `Unexpected reply with HTTP status ${response.status}`;
+  throw new ApiError(response.status, response.status >= 500 ? `${detail}. ${inDoubt}` : detail);
+}
+
+/** Replaces the item with this version, or creates an item if the version is null. */
+export function putItem(bucket, key, version, body) {
+  const condition = version ? { "If-Match": `"${version}"` } : { "If-None-Match": "*" };
+  return write(bucket, key, { method: "PUT", headers: { ...condition, "Content-Type": "application/json" }, body });
+}
+
+export function deleteItem(bucket, key, version) {
+  return write(bucket, key, { method: "DELETE", headers: { "If-Match": `"${version}"` } });
+}
+
+export function updateMap(bucket, key, body) {
+  return write(bucket, key, { method: "POST", headers: { "Content-Type": "application/json" }, body });
 }
 
 /** What the console polls: each feed with the time between two of its requests, if that is more than one round. */

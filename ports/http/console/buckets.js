@@ -1,12 +1,21 @@
 // The buckets with their load, limits and policies.
 
-import { badge, card, count, duration, empty, h, size, table } from "./dom.js";
+import { badge, card, count, duration, empty, h, plural, size, table } from "./dom.js";
 
 const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins" };
 
 /** Every role includes reading. The node enforces this; the console only avoids offering what would be refused. */
 export function mayRead({ user, grants }, name) {
   return user === null || grants.some(({ bucket }) => bucket === "*" || bucket === name);
+}
+
+export function isOfNodes(name) {
+  return name.startsWith("@");
+}
+
+export function mayWrite({ user, grants }, name) {
+  const allows = ({ bucket, role }) => (bucket === "*" || bucket === name) && ["write", "admin"].includes(role);
+  return !isOfNodes(name) && (user === null || grants.some(allows));
 }
 
 function isLinearizable({ conflict }) {
@@ -35,10 +44,21 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
-function kind({ value_type, ordered, partitioned, redis_database, table }) {
-  if (table) return ["DynamoDB table", ...table.indexes.map((index) => `index ${index.name}`)].join(", ");
-  const database = redis_database === undefined ? "" : `, Redis database ${redis_database}`;
-  return value_type + (ordered ? ", ordered" : "") + (partitioned ? ", partitioned" : "") + database;
+/** The word that `cartwheel bucket list` has for the bucket. */
+function kindOf({ table, redis_database, value_type, conflict }) {
+  if (table) return "table";
+  if (redis_database !== undefined) return "redis";
+  return value_type === "bytes" ? conflict : value_type;
+}
+
+function kindDetails({ ordered, partitioned, redis_database, table }) {
+  if (table) return table.indexes.map((index) => `index ${index.name}`);
+  const database = redis_database !== undefined && `database ${redis_database}`;
+  return [database, ordered && "ordered", partitioned && "partitioned"].filter(Boolean);
+}
+
+function kind(bucket) {
+  return [kindOf(bucket), h("small", {}, kindDetails(bucket).join(", "))];
 }
 
 function quota(sizes, { name, quota_bytes }) {
@@ -51,7 +71,7 @@ function rateLimit({ rate_limit }) {
   return rate_limit ? `${count(rate_limit)}/s per node` : "none";
 }
 
-export function bucketsPage({ me, buckets, sizes, history }) {
+export function bucketsPage({ me, buckets, sizes, history, showsOwnBuckets }, toggleOwnBuckets) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
   const counted = (field, show) => (bucket) => {
@@ -61,7 +81,7 @@ export function bucketsPage({ me, buckets, sizes, history }) {
   const rate = (field) => (bucket) => count(history.bucketRate(bucket.name, field));
   const usage = [
     { title: "Bucket", cell: link },
-    { title: "Type", cell: kind },
+    { title: "Kind", class: "prose", cell: kind },
     { title: "Keys", class: "number", cell: counted("keys", count) },
     { title: "Size", class: "number", cell: counted("bytes", size) },
     { title: "Quota", class: "number", cell: (bucket) => quota(sizes, bucket) },
@@ -81,10 +101,14 @@ export function bucketsPage({ me, buckets, sizes, history }) {
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
     { title: "Most siblings", class: "number", cell: mostSiblings },
   ];
-  const rows = buckets.map(({ bucket }) => bucket);
+  const all = buckets.map(({ bucket }) => bucket);
+  const rows = all.filter(({ name }) => showsOwnBuckets || !isOfNodes(name));
+  const ownCount = all.filter(({ name }) => isOfNodes(name)).length;
+  const toggleText = `${showsOwnBuckets ? "Hide" : "Show"} ${plural(ownCount, "bucket")} of the nodes`;
+  const toggle = h("div", { class: "actions" }, h("button", { class: "small", onclick: toggleOwnBuckets }, toggleText));
   const tableOf = (columns) => table(columns, rows, ({ name }) => name);
   return [
-    card("Buckets", "choose a bucket to explore its keys", tableOf(usage)),
+    card("Buckets", "choose a bucket to explore its keys", tableOf(usage), ownCount > 0 && toggle),
     card("Policies", null, tableOf(policies)),
   ];
 }

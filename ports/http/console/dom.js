@@ -112,6 +112,35 @@ export function empty(...children) {
   return h("p", { class: "empty" }, children);
 }
 
+export function failure(message) {
+  return h("p", { class: "notice bad", role: "alert" }, message);
+}
+
+/** The buttons stay in place and focusable on the last page, so that the keyboard does not lose its position. */
+export function pager(next, cursor, show) {
+  return h(
+    "div",
+    { class: "pager" },
+    h("button", { onclick: () => show(null) }, cursor ? "First page" : "Refresh"),
+    h("button", { "aria-disabled": String(!next), onclick: () => next && show(next) }, "Next page"),
+  );
+}
+
+/** Runs one action of `controls` at a time, so that a double click writes once. An error appears in `outcome`. */
+export function submitter(controls, outcome) {
+  return async (action) => {
+    if (controls.ariaBusy === "true") return;
+    controls.ariaBusy = "true";
+    outcome.replaceChildren();
+    try {
+      await action();
+    } catch (error) {
+      outcome.replaceChildren(failure(error.message));
+    }
+    controls.ariaBusy = "false";
+  };
+}
+
 export function bar(fraction, label, tone = "busy") {
   return h("progress", { class: tone, max: 1, value: fraction.toFixed(3), "aria-label": label });
 }

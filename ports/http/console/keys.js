@@ -1,141 +1,22 @@
 // The key explorer: lists keys, and shows a key's siblings with the timeline of the read.
 // The live view of changes shows keys and values in the same way.
 
-import { fromBase64, listKeys, readChanges, readKey } from "./api.js";
-import { mayRead } from "./buckets.js";
-import { badge, card, count, empty, facts, h, muted, nodeName, patch, plural, size, svg, table } from "./dom.js";
+import { listKeys, readChanges, readKey } from "./api.js";
+import { isOfNodes, mayRead, mayWrite } from "./buckets.js";
+import { badge, card, count, empty, facts, failure, h, nodeName, pager, patch, plural, svg, table } from "./dom.js";
+import { mapCard } from "./maps.js";
+import { QueryView } from "./query.js";
+import { itemEditor, keyAttributes, keyExample, schemaCard, typedItemKey } from "./tables.js";
+import { keyLabel, listedKey, preview, spell, typedBytes, valuesCard } from "./values.js";
 
 const PAGE_KEYS = 50;
-// A browser takes seconds to lay out megabytes of text.
-const [TEXT_CHARACTERS_MAX, HEX_BYTES_MAX] = [65536, 4096];
-const HEX_ROW = 16;
-const [CHANGES_MAX, PREVIEW_LENGTH] = [100, 80];
-
-// Bytes as text
-
-/** The bytes as a string, or null if they are not UTF-8, or have control characters other than white space. */
-function asText(bytes) {
-  try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-    return /[^\P{Cc}\t\r\n]/u.test(text) ? null : text;
-  } catch {
-    return null;
-  }
-}
-
-function asHex(bytes, separator = "") {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(separator);
-}
-
-function hexDump(bytes) {
-  const printable = (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".");
-  const line = (_, index) => {
-    const offset = index * HEX_ROW;
-    const row = bytes.subarray(offset, offset + HEX_ROW);
-    return [
-      offset.toString(16).padStart(4, "0"),
-      asHex(row, " ").padEnd(3 * HEX_ROW - 1),
-      Array.from(row, printable).join(""),
-    ].join("  ");
-  };
-  return Array.from({ length: Math.ceil(bytes.length / HEX_ROW) }, line).join("\n");
-}
-
-/** A key as it can be typed: in hex if it has line breaks or invisible characters, which could pass for another key. */
-function spell(key) {
-  const text = asText(key);
-  return text === null || /[\p{Cc}\p{Cf}]/u.test(text) ? { text: asHex(key), isHex: true } : { text, isHex: false };
-}
-
-/** The bytes of a typed key; null if it is not valid hex. */
-function typedKey(text, isHex) {
-  if (!isHex) return new TextEncoder().encode(text);
-  const digits = text.replace(/\s/g, "");
-  return /^([0-9a-f]{2})+$/i.test(digits) ? Uint8Array.from(digits.match(/../g), (pair) => parseInt(pair, 16)) : null;
-}
-
-function listedKey(listed) {
-  return typeof listed === "string" ? new TextEncoder().encode(listed) : fromBase64(listed.base64);
-}
-
-function keyLabel(key) {
-  const { text, isHex } = spell(key);
-  return [isHex && muted("hex "), h("bdi", {}, text)];
-}
-
-// Values
-
-function valueBody(bytes, isHex) {
-  const text = isHex ? null : new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-  const isCut = isHex ? bytes.length > HEX_BYTES_MAX : text.length > TEXT_CHARACTERS_MAX;
-  const shown = isHex ? hexDump(bytes.subarray(0, HEX_BYTES_MAX)) : text.slice(0, TEXT_CHARACTERS_MAX);
-  return [
-    h("pre", { class: isHex && "hex" }, shown),
-    isCut &&
-      h(
-        "p",
-        { class: "muted" },
-        "Only the beginning is shown: ",
-        h("code", {}, "cartwheel get"),
-        " returns the whole value.",
-      ),
-  ];
-}
-
-/** A time to live can reach beyond the range of a `Date`. */
-function expiryText(ms) {
-  const time = new Date(ms);
-  return `expires ${Number.isNaN(time.getTime()) ? "in the far future" : time.toLocaleString()}`;
-}
-
-function valueView({ value, content_type, metadata, expires_ms }, index, all) {
-  const bytes = fromBase64(value);
-  const expiry = expires_ms && expiryText(expires_ms);
-  const view = h("article", { class: "value" });
-  const draw = (isHex) => {
-    const choice = (text, hex) =>
-      h("button", { "aria-pressed": String(hex === isHex), onclick: () => draw(hex) }, text);
-    const title = h("h3", {}, all.length > 1 ? `Sibling ${index + 1}` : "Value");
-    const about = muted([size(bytes.length), content_type, expiry].filter(Boolean).join(" · "));
-    const head = h(
-      "div",
-      { class: "card-head" },
-      title,
-      about,
-      h("span", { class: "choices" }, choice("Text", false), choice("Hex", true)),
-    );
-    patch(view, head, valueBody(bytes, isHex), metadata.length > 0 && facts(metadata));
-  };
-  draw(asText(bytes) === null);
-  return view;
-}
-
-function valuesCard(key, { values, context, version }) {
-  const isConflict = values.length > 1;
-  const state = isConflict
-    ? badge("warn", plural(values.length, "sibling"))
-    : badge("quiet", values.length ? "1 value" : "not found");
-  return card(
-    "Values",
-    state,
-    h("p", { class: "key" }, keyLabel(key)),
-    isConflict &&
-      h(
-        "p",
-        { class: "muted" },
-        "These values were written concurrently. A put with the context below replaces them all.",
-      ),
-    values.length ? values.map(valueView) : empty("The replicas that replied have no value for this key."),
-    version && h("p", { class: "context" }, muted("Version "), h("code", {}, version)),
-    context && h("p", { class: "context" }, muted("Context "), h("code", {}, context)),
-  );
-}
+const CHANGES_MAX = 100;
 
 // The explain timeline
 
-/** An origin has 64 bits, of which a JSON number keeps only the leading ones. */
+/** An origin has 64 bits, of which a JSON number may keep only the leading ones. */
 function dotText({ origin, counter }) {
-  return `(${BigInt(origin).toString(16).padStart(16, "0").slice(0, 8)}…,${counter})`;
+  return `(${BigInt(origin.rawJSON ?? origin).toString(16).padStart(16, "0").slice(0, 8)}…,${counter})`;
 }
 
 const STEPS = {
@@ -196,30 +77,39 @@ function explainCard(explain) {
 
 // The page
 
-function failure(message) {
-  return h("p", { class: "notice bad", role: "alert" }, message);
-}
-
 /** Keeps its elements between rounds and visits. It reads only when asked to, because a read can cause read repair. */
 export class KeyExplorer {
   #bucket = h("select", { id: "bucket", onchange: () => (location.hash = `keys/${this.#bucket.value}`) });
   #key = h("input", { required: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false" });
   #isHex = h("input", { type: "checkbox" });
+  #hexChoice = h("label", { class: "check" }, this.#isHex, "in hex");
+  #schema = h("div", { class: "stack" });
+  #query = new QueryView((key) => this.#choose(key));
   #list = h("div", { class: "stack" });
-  #result = h("div", { class: "stack" });
+  #result = h("div", { class: "stack", tabindex: -1 });
   #root = h(
     "div",
     { class: "stack", "data-key": "explorer" },
     this.#form(),
-    h("div", { class: "columns explorer" }, card("Keys", "in hash order", this.#list), this.#result),
+    this.#schema,
+    h(
+      "div",
+      { class: "columns explorer" },
+      card("Keys", "in hash order", this.#list),
+      h("div", { class: "stack" }, this.#query.root, this.#result),
+    ),
   );
-  #shownBucket = null;
+  /** The policy of the bucket that is shown. */
+  #shown = null;
+  #isWritable = false;
+  #cursor = null;
   // Only the latest request of each kind may show its reply.
   #latest = { list: 0, read: 0 };
 
-  page({ me, buckets }, wanted) {
+  page({ me, buckets, showsOwnBuckets }, wanted) {
     if (!buckets) return empty("Loading…");
-    const names = buckets.map(({ bucket }) => bucket.name).filter((name) => mayRead(me, name));
+    const isListed = (name) => showsOwnBuckets || !isOfNodes(name) || name === wanted;
+    const names = buckets.map(({ bucket }) => bucket.name).filter((name) => mayRead(me, name) && isListed(name));
     if (names.length === 0) {
       const command = h("code", {}, `cartwheel user grant ${me.user} read --bucket NAME`);
       return card(
@@ -232,9 +122,14 @@ export class KeyExplorer {
       this.#bucket,
       names.map((name) => h("option", { "data-key": name }, name)),
     );
-    const ordinary = names.find((name) => !name.startsWith("@"));
-    const bucket = [wanted, this.#shownBucket, ordinary, names[0]].find((name) => names.includes(name));
-    if (bucket !== this.#shownBucket) this.#open(bucket);
+    const ordinary = names.find((name) => !isOfNodes(name));
+    const chosen = [wanted, this.#shown?.name, ordinary, names[0]].find((name) => names.includes(name));
+    const { bucket } = buckets.find(({ bucket }) => bucket.name === chosen);
+    this.#isWritable = mayWrite(me, chosen);
+    // A bucket that was created again under its name has a new id, and may be of another kind.
+    if (bucket.name !== this.#shown?.name || bucket.id !== this.#shown.id) this.#open(bucket);
+    this.#schema.hidden = !bucket.table;
+    patch(this.#schema, bucket.table && schemaCard(bucket.table));
     return this.#root;
   }
 
@@ -244,13 +139,17 @@ export class KeyExplorer {
       { class: "card lookup", onsubmit: (event) => this.#submit(event) },
       h("div", { class: "field" }, h("label", { for: "bucket" }, "Bucket"), this.#bucket),
       h("label", { class: "grow" }, "Key", this.#key),
-      h("label", { class: "check" }, this.#isHex, "in hex"),
+      this.#hexChoice,
       h("button", { class: "primary" }, "Read"),
     );
   }
 
   #open(bucket) {
-    this.#shownBucket = this.#bucket.value = bucket;
+    this.#shown = bucket;
+    this.#bucket.value = bucket.name;
+    this.#key.placeholder = bucket.table ? keyExample(bucket.table) : "";
+    this.#hexChoice.hidden = Boolean(bucket.table);
+    this.#query.open(bucket);
     this.#latest.read += 1;
     this.#result.replaceChildren(card("Values", null, empty("Choose a key, or type one.")));
     this.#list.replaceChildren(empty("Loading…"));
@@ -259,36 +158,28 @@ export class KeyExplorer {
 
   async #showKeys(cursor) {
     const request = ++this.#latest.list;
-    const content = await listKeys(this.#shownBucket, cursor, PAGE_KEYS).then(
+    this.#cursor = cursor;
+    const content = await listKeys(this.#shown, cursor, PAGE_KEYS).then(
       (page) => this.#keyPage(page, cursor),
-      (error) => [failure(error.message), this.#pager(null, cursor)],
+      (error) => [failure(error.message), pager(null, cursor, (wanted) => this.#showKeys(wanted))],
     );
     if (request === this.#latest.list) patch(this.#list, content);
   }
 
-  #keyPage({ keys, next, incomplete }, cursor) {
-    const item = (listed) => {
-      const key = listedKey(listed);
-      return h("li", {}, h("button", { onclick: () => this.#choose(key) }, keyLabel(key)));
+  #keyPage({ keys, attributes, next, incomplete }, cursor) {
+    const item = (listed, index) => {
+      const key = listedKey(listed, attributes[index]);
+      const choice = { class: key.attributes && "wrapped", onclick: () => this.#choose(key) };
+      return h("li", {}, h("button", choice, keyLabel(key)));
     };
     const warning = `Keys may be missing: too few owners replied for ${plural(incomplete.length, "partition")}.`;
     return [
-      this.#pager(next, cursor),
+      pager(next, cursor, (wanted) => this.#showKeys(wanted)),
       incomplete.length > 0 && h("p", { class: "notice warn", "data-key": "incomplete" }, warning),
       keys.length
         ? h("ul", { class: "keys", "data-key": `page ${cursor}` }, keys.map(item))
         : empty(next || cursor ? "No keys on this page." : "No keys."),
     ];
-  }
-
-  /** The buttons stay in place and focusable on the last page, so that the keyboard does not lose its position. */
-  #pager(next, cursor) {
-    return h(
-      "div",
-      { class: "pager" },
-      h("button", { onclick: () => this.#showKeys(null) }, cursor ? "First page" : "Refresh"),
-      h("button", { "aria-disabled": String(!next), onclick: () => next && this.#showKeys(next) }, "Next page"),
-    );
   }
 
   #choose(key) {
@@ -298,32 +189,46 @@ export class KeyExplorer {
 
   #submit(event) {
     event.preventDefault();
-    const key = typedKey(this.#key.value, this.#isHex.checked);
-    if (key) return this.#read(key);
+    if (this.#shown.table) return this.#read(typedItemKey(this.#shown.table, this.#key.value));
+    const bytes = typedBytes(this.#key.value, this.#isHex.checked);
+    if (bytes) return this.#read({ bytes });
     this.#latest.read += 1;
     this.#result.replaceChildren(failure("A key in hex has two digits for each byte, as in 00ff."));
   }
 
-  async #read(key) {
+  async #read(key, context) {
     const request = ++this.#latest.read;
     this.#result.replaceChildren(card("Values", null, empty("Reading…")));
-    const content = await readKey(this.#shownBucket, key).then(
-      (reply) => [valuesCard(key, reply), reply.explain && explainCard(reply.explain)],
+    const content = await readKey(this.#shown, key, context).then(
+      (reply) => [this.#valuesCard(key, reply, request), reply.explain && explainCard(reply.explain)],
       (error) => failure(error.message),
     );
     if (request !== this.#latest.read) return;
     this.#result.replaceChildren();
     patch(this.#result, content);
+    // The items of a query may fill the screen above the result.
+    if (this.#shown.partitioned) this.#result.firstChild.scrollIntoView({ block: "nearest" });
+  }
+
+  #valuesCard(asked, reply, request) {
+    const bucket = this.#shown;
+    const item = bucket.table && reply.values[0]?.json;
+    const key = item ? { ...asked, attributes: keyAttributes(bucket.table, item) } : asked;
+    const onWritten = (context) => {
+      if (request !== this.#latest.read) return;
+      this.#read(key, context);
+      // The button that was pressed is gone, and the keyboard must not start over at the top.
+      this.#result.focus({ preventScroll: true });
+      this.#showKeys(this.#cursor);
+      this.#query.refresh();
+    };
+    const target = this.#isWritable && { bucket, key, onWritten };
+    if (bucket.value_type === "map") return mapCard(key, reply, target);
+    return valuesCard(key, reply, bucket.table && target && itemEditor(reply, target));
   }
 }
 
 // Changes
-
-function preview(values) {
-  if (values.length !== 1) return values.length ? plural(values.length, "value") : null;
-  const bytes = fromBase64(values[0].value);
-  return (bytes.length <= PREVIEW_LENGTH && asText(bytes)) || size(bytes.length);
-}
 
 /** The newest changes of a bucket. The view polls once in each round, so a hidden page costs the nodes nothing. */
 export class ChangeView {
@@ -358,7 +263,13 @@ export class ChangeView {
 
   #add({ events, cursor, is_caught_up }) {
     const at = new Date().toLocaleTimeString();
-    const row = ({ key, kind, values }) => ({ id: this.#rowsSeen++, at, key, kind, value: preview(values) });
+    const row = ({ key, attributes, kind, values }) => ({
+      id: this.#rowsSeen++,
+      at,
+      key: listedKey(key, attributes),
+      kind,
+      value: preview(this.#bucket, values),
+    });
     this.#rows = [...events.map(row).reverse(), ...this.#rows].slice(0, CHANGES_MAX);
     this.#cursor = cursor;
     // A view that worked through the backlog of a busy bucket would never be live again.
@@ -374,13 +285,13 @@ export class ChangeView {
     const columns = [
       { title: "Seen", cell: ({ at }) => at },
       { title: "Event", cell: ({ kind }) => badge(kind === "put" ? "good" : "quiet", kind) },
-      { title: "Key", class: "prose", cell: ({ key }) => keyLabel(listedKey(key)) },
+      { title: "Key", class: "prose", cell: ({ key }) => keyLabel(key) },
       { title: "Value", class: "prose", cell: ({ value }) => value },
     ];
     const gap = `Changes around ${this.#skippedAt} are left out: the view fell behind, or the bucket was truncated.`;
     return card(
       "Changes",
-      `the newest ${CHANGES_MAX} in ${this.#bucket}`,
+      `the newest ${CHANGES_MAX} in ${this.#bucket.name}`,
       this.#error && failure(this.#error),
       this.#skippedAt && h("p", { class: "notice warn", "data-key": "gap" }, gap),
       this.#rows.length

@@ -42,9 +42,18 @@ function route() {
   return { page: PAGES.find((page) => page.name === name) ?? PAGES[0], argument };
 }
 
-function bucketsWithChanges(state, bucket) {
-  if (bucket) state.changes ??= new ChangeView(bucket, draw);
-  return [state.changes?.card(), bucketsPage(state)];
+function bucketsWithChanges(state, name) {
+  if (name && state.buckets) {
+    // The node explains a name that is not in the list.
+    const bucket = state.buckets.find(({ bucket }) => bucket.name === name)?.bucket ?? { name };
+    state.changes ??= new ChangeView(bucket, draw);
+  }
+  return [state.changes?.card(), bucketsPage(state, toggleOwnBuckets)];
+}
+
+function toggleOwnBuckets() {
+  state.showsOwnBuckets = !state.showsOwnBuckets;
+  draw();
 }
 
 function wantedFeeds() {
@@ -61,6 +70,7 @@ async function enter() {
     poller,
     history: new History(),
     explorer: new KeyExplorer(),
+    showsOwnBuckets: false,
     errors: {},
     heardAt: null,
     shownAt: Date.now(),

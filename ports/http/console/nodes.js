@@ -101,6 +101,24 @@ function clockOffset(clock) {
   return clock.offset_ms > clock.limit_ms ? badge("bad", text) : text;
 }
 
+const EXTENSION_STATES = {
+  Shown: ["good", "running"],
+  Silent: ["warn", "silent"],
+  BackingOff: ["warn", "restarting"],
+  Stalled: ["warn", "stalled"],
+  Ended: ["bad", "ended"],
+};
+
+/** Only an extension that consumes a change feed has a lag. */
+function extensionFacts({ extensions }) {
+  const fact = ({ name, state, lag_ms }) => {
+    const kind = typeof state === "string" ? state : Object.keys(state)[0];
+    const [tone, text] = EXTENSION_STATES[kind] ?? ["quiet", kind];
+    return [`Extension ${name}`, [lag_ms != null && `lag ${duration(lag_ms)} `, badge(tone, text)]];
+  };
+  return extensions.map(fact);
+}
+
 function nodeFacts({ status, counters }) {
   const fault = (number) => (number > 0 ? badge("warn", count(number)) : "0");
   const ofShards = (field) => sum(status.shards.map((shard) => shard[field]));
@@ -121,6 +139,7 @@ function nodeFacts({ status, counters }) {
     ["Refused for overload", fault(ofShards("overloaded"))],
     ["Corrupt records", fault(ofShards("corrupt"))],
     ["Actor restarts", fault(status.restarts)],
+    ...extensionFacts(status),
   ]);
 }
 

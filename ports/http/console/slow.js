@@ -1,6 +1,7 @@
 // The slow logs of all nodes: who has sent the slowest requests, and where their time went.
 
 import { card, count, duration, empty, h, latency, nodeName, sum, table } from "./dom.js";
+import { loggedKey } from "./tables.js";
 
 const SHOWN_MAX = 50;
 const PHASES = { queue_us: "queue", keys_us: "keys", ranges_us: "ranges", transactions_us: "transactions" };
@@ -49,7 +50,12 @@ const REQUEST_COLUMNS = [
   { title: "Age", class: "number optional", cell: ({ time_ms }) => duration(Math.max(0, Date.now() - time_ms)) },
 ];
 
-export function slowPage({ slow }) {
+function shownKey({ bucket: name, key }, buckets) {
+  const schema = buckets?.find(({ bucket }) => bucket.name === name)?.bucket.table;
+  return (key && schema && loggedKey(schema, key)) ?? key;
+}
+
+export function slowPage({ slow, buckets }) {
   if (!slow) return empty("Loading…");
   const requests = slow.flatMap(({ node, reply }) => (reply?.requests ?? []).map((request) => ({ ...request, node })));
   const silent = slow.filter(({ reply }) => !reply).map(({ node, error }) => `${nodeName(node)}: ${error}`);
@@ -57,6 +63,7 @@ export function slowPage({ slow }) {
   if (requests.length === 0) return card("Slow requests", remark, empty("No slow request is known."));
   requests.sort((a, b) => b.duration_us - a.duration_us);
   const sources = table(SOURCE_COLUMNS, sourcesOf(requests).slice(0, SHOWN_MAX), ({ key }) => key);
-  const slowest = table(REQUEST_COLUMNS, requests.slice(0, SHOWN_MAX), ({ node, id }) => `${node} ${id}`);
+  const rows = requests.slice(0, SHOWN_MAX).map((request) => ({ ...request, key: shownKey(request, buckets) }));
+  const slowest = table(REQUEST_COLUMNS, rows, ({ node, id }) => `${node} ${id}`);
   return [card("By bucket and user", null, sources), card("Slow requests", remark, slowest)];
 }

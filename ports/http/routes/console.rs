@@ -24,11 +24,15 @@ const FILES: &[(&str, &str)] = files!(
     "jobs.js",
     "keys.js",
     "main.js",
+    "maps.js",
     "nodes.js",
     "overview.js",
+    "query.js",
     "ring.js",
     "slow.js",
-    "style.css"
+    "style.css",
+    "tables.js",
+    "values.js"
 );
 
 /// These routes list no responses, which keeps them out of the OpenAPI document.
