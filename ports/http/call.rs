@@ -7,14 +7,19 @@ use cartwheel_actors::{Caller, Gateway};
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::body::{self, JSON, Response, response, to_json};
+use crate::known_fields;
 use crate::problem::Problem;
 use crate::shared::Shared;
 
 const JSON_LEN_MAX: usize = 64 * 1024;
+
+/// The longest JSON body with values: one value of the default limit in base64, and more.
+pub const VALUES_JSON_LEN_MAX: usize = 2 * 1024 * 1024;
 
 pub struct Call<'a> {
     pub shared: &'a Shared,
@@ -23,7 +28,7 @@ pub struct Call<'a> {
     pub has_left: &'a dyn Fn() -> bool,
     pub head: Parts,
     pub body: Option<Incoming>,
-    /// The parameters of the path, percent-decoded; empty if the route has none.
+    /// The parameters of the path, percent-decoded; empty if the route has none. `key` is the rest of the path.
     pub bucket: String,
     pub key: Bytes,
 }
@@ -56,12 +61,8 @@ impl Call<'_> {
         }
     }
 
-    /// The JSON object in the body. The content type is required because no HTML form can send it.
-    pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        self.json_within(JSON_LEN_MAX).await
-    }
-
-    pub async fn json_within<T: DeserializeOwned>(&mut self, len_max: usize) -> Result<T, Problem> {
+    /// The body, unparsed. The content type of JSON is required because no HTML form can send it.
+    pub async fn json_bytes(&mut self, len_max: usize) -> Result<Bytes, Problem> {
         let media_type = self.header("content-type")?.and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(JSON)) {
             return Err(Problem::new(
@@ -70,7 +71,16 @@ impl Call<'_> {
                 "set Content-Type: application/json",
             ));
         }
-        let body = self.bytes(len_max).await?;
+        self.bytes(len_max).await
+    }
+
+    /// The JSON object in the body.
+    pub async fn json<T: DeserializeOwned + JsonSchema>(&mut self) -> Result<T, Problem> {
+        self.json_within(JSON_LEN_MAX).await
+    }
+
+    pub async fn json_within<T: DeserializeOwned + JsonSchema>(&mut self, len_max: usize) -> Result<T, Problem> {
+        let body = self.json_bytes(len_max).await?;
         if !body.trim_ascii_start().starts_with(b"{") {
             return Err(Problem::bad_request("the body must be a JSON object"));
         }
@@ -78,8 +88,12 @@ impl Call<'_> {
         let mut unknown = None;
         let value = serde_ignored::deserialize(&mut reader, |path| unknown = Some(path.to_string()))
             .and_then(|value| reader.end().map(|()| value));
-        let value = value.map_err(|error| Problem::bad_request(format!("invalid body: {error}")))?;
-        unknown.map_or(Ok(value), |path| Err(Problem::bad_request(format!("invalid body: unknown field {path}"))))
+        // An unknown field comes first: a misspelled field is also a missing one.
+        if let Some(path) = unknown {
+            known_fields::check::<T>(&serde_json::from_slice(&body).unwrap_or_default())?;
+            return Err(Problem::bad_request(format!("invalid body: unknown field {path}")));
+        }
+        value.map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
     }
 
     pub fn reply(&self, status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {

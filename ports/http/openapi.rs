@@ -141,7 +141,12 @@ fn name_variants(name: &str, schema: &mut Value) -> Vec<(String, Value)> {
 }
 
 fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
-    let in_path = [("bucket", "The name of the bucket."), ("key", "The key, percent-encoded: any bytes, slashes too.")];
+    let in_path = [
+        ("bucket", "The name of the bucket."),
+        ("key", "The key, percent-encoded: any bytes, slashes too. In a table, also its attributes, as in `ada/1`."),
+        ("extension", "The name of the extension."),
+        ("request", "The name of the request's type, such as `GetCount`."),
+    ];
     let in_path = in_path.into_iter().filter(|(name, _)| route.path.contains(&format!("{{{name}}}")));
     let in_path = in_path.map(|(name, text)| {
         json!({ "name": name, "in": "path", "required": true, "description": text, "schema": { "type": "string", "minLength": 1 } })

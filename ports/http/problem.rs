@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::body::{Response, response, to_json};
+use crate::view::BadKey;
 
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
@@ -74,6 +75,14 @@ impl Problem {
         self.kind == ErrorKind::OutcomeUnknown
     }
 
+    /// The response to a request that must not be repeated. Some HTTP clients resend any request whose response has
+    /// `Retry-After`.
+    pub fn without_retry(self) -> Response {
+        let mut response = self.into_response();
+        response.headers_mut().remove(RETRY_AFTER);
+        response
+    }
+
     pub fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = with_version(response(status, PROBLEM_JSON, to_json(&self)), self.version);
@@ -102,6 +111,12 @@ impl From<RequestError> for Problem {
             detail: format!("{error}{}", error.advice_on_levels()),
             kind: error.kind(),
         }
+    }
+}
+
+impl From<BadKey> for Problem {
+    fn from(error: BadKey) -> Self {
+        Self::bad_request(error.to_string())
     }
 }
 

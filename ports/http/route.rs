@@ -25,7 +25,7 @@ pub struct Route {
     /// Whether responses have the headers of a key, such as its context.
     pub has_key_headers: bool,
     pub method: Method,
-    /// The path, with `{bucket}` for one segment and `{key}` for the rest.
+    /// The path, with `{bucket}` for one segment and `{key}` or `{extension}/{request}` for the rest.
     pub path: &'static str,
     /// The path before and after `{bucket}`.
     around_bucket: Option<(&'static str, &'static str)>,
@@ -123,7 +123,7 @@ impl Route {
             }
             None => ("", self.path, path),
         };
-        match pattern.strip_suffix("{key}") {
+        match pattern.strip_suffix("{key}").or_else(|| pattern.strip_suffix("{extension}/{request}")) {
             Some(before) => Some((bucket, rest.strip_prefix(before)?)),
             None => (pattern == rest).then_some((bucket, "")),
         }

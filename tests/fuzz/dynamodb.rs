@@ -42,6 +42,7 @@ fn run_decoders(input: &[u8]) {
         created_ms: 0,
         revision: 0,
         is_protected: false,
+        ttl_delay_ms: 0,
         settings: String::new(),
     };
     for old in [None, decode_item(ITEM.as_bytes()).ok()] {

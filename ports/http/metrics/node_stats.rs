@@ -23,6 +23,9 @@ impl NodePage<'_> {
         self.flag("rebuilding", "1 while the store is rebuilt from the other owners.", status.lacks_slices());
         let causes = Sickness::ALL.map(|cause| (cause.name(), f64::from(status.sickness == Some(cause))));
         self.gauges("sick", "1 while the node finds itself sick, by cause.", "cause", causes);
+        let lags = status.extensions.iter().filter_map(|own| Some((&own.name, own.lag_ms? as f64 / 1e3)));
+        let help = "The time for which an extension has been behind the change feed that it consumes.";
+        self.gauges("extension_lag_seconds", help, "extension", lags);
         let (offset_ms, limit_ms) = status.clock.map_or((0.0, 0.0), |clock| {
             (
                 clock.offset_ms as f64 * if clock.is_ahead || clock.offset_ms == 0 { 1.0 } else { -1.0 },

@@ -2,16 +2,15 @@
 
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, Cluster, ClusterUpgrade, Counters, Erase, Grant, Hints, Jobs,
-    JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout,
-    Repair, RepairNow, Ring, SlowRequests, Status, UserChange, UserList,
+    Cluster, ClusterUpgrade, Counters, Erase, Grant, Hints, Jobs, JobsChange, LayoutCancel, LayoutCommit,
+    LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring, SlowRequests, Status,
+    UserChange, UserList,
 };
 use cartwheel::node::NodeId;
 use hyper::Method;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::buckets::NewBucket;
 use crate::call::Call;
 use crate::members::{NodeReply, ask_members};
 use crate::route::{Action, Content, Handler, Route};
@@ -60,12 +59,6 @@ pub fn commands() -> Vec<Route> {
             call.ok(&*ask_members(&call, message).await?)
         })
     };
-    let create: Handler = |mut call| {
-        Box::pin(async move {
-            let bucket = call.json::<NewBucket>().await?.policy();
-            call.ok(&call.ask(&BucketCreate { bucket, request: 0 }).await?)
-        })
-    };
     vec![
         command::<MemberChange>(
             "/api/v1/cluster/members",
@@ -81,9 +74,6 @@ pub fn commands() -> Vec<Route> {
         route::<RepairNow>(Method::POST, "/api/v1/repair", "Start anti-entropy on each member", repair)
             .body(Content::json::<RepairNow>())
             .replies::<Vec<NodeReply<<RepairNow as Message>::Reply>>>(),
-        route::<BucketCreate>(Method::POST, "/api/v1/buckets", "Create a bucket", create)
-            .body(Content::json::<NewBucket>())
-            .replies::<BucketDescription>(),
     ]
 }
 
@@ -114,7 +104,6 @@ pub fn queries() -> Vec<Route> {
         query!("/api/v1/cluster", "The members, and the progress of a layout change", Cluster),
         query!("/api/v1/cluster/history", "The recent layout changes", LayoutHistory),
         query!("/api/v1/ring", "The owners of each partition", Ring),
-        query!("/api/v1/buckets", "The buckets", BucketList),
         query!("/api/v1/users", "The users", UserList),
         route::<LayoutPlan>(Method::GET, "/api/v1/cluster/plan", "The effects of a commit", plan)
             .query::<PlanQuery>()

@@ -1,21 +1,29 @@
-//! Changes and sizes of buckets.
+//! The list, creation, changes and sizes of buckets.
 
+use bytesize::ByteSize;
 use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
-use cartwheel::limits::N_DEFAULT;
+use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_DEFAULT};
 use cartwheel::message::Message;
-use cartwheel::message::client::{BucketChange, BucketDescription, BucketEdit, BucketSize, BucketSizes, BucketUpdate};
+use cartwheel::message::client::{
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
+};
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 use hyper::Method;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::body::Response;
 use crate::call::Call;
+use crate::known_fields;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Handler, Route};
+use crate::ttl::Ttl;
+use crate::view::kind_of;
 
 /// The bucket that a request means.
 #[derive(Deserialize, JsonSchema)]
@@ -25,11 +33,24 @@ struct MeantBucket {
     id: Option<BucketId>,
 }
 
+#[derive(Serialize, JsonSchema)]
+struct ListedBucket {
+    bucket: Bucket,
+    /// `table`, `redis`, `linearizable`, `lww`, `set`, `counter`, `map` or `siblings`.
+    kind: &'static str,
+}
+
 pub fn routes() -> Vec<Route> {
+    let list = Action::Guarded(BucketList::KIND, |call| Box::pin(list(call)));
+    let create = Action::Guarded(BucketCreate::KIND, |call| Box::pin(create(call)));
     let sizes = Action::Guarded(BucketSizes::KIND, |call| Box::pin(sizes(call)));
     vec![
+        Route::new(Method::GET, "/api/v1/buckets", "The buckets", list).replies::<Vec<ListedBucket>>(),
+        Route::new(Method::POST, "/api/v1/buckets", "Create a bucket", create)
+            .body(Content::json::<NewBucket>())
+            .replies::<BucketDescription>(),
         change_route("/api/v1/buckets/{bucket}/update", "Change the policy of a bucket", |call| Box::pin(update(call)))
-            .body(Content::json::<BucketUpdate>()),
+            .body(Content::json::<PolicyChanges>()),
         change_route("/api/v1/buckets/{bucket}/truncate", "Delete all keys of a bucket", |call| {
             Box::pin(remove(call, BucketEdit::Truncate))
         })
@@ -52,11 +73,40 @@ async fn sizes(call: Call<'_>) -> Result<Response, Problem> {
     call.ok(&call.ask(&BucketSizes {}).await?)
 }
 
+async fn list(call: Call<'_>) -> Result<Response, Problem> {
+    let buckets = call.ask(&BucketList::ALL).await?.into_iter();
+    let listed = buckets.map(|BucketDescription { bucket }| ListedBucket { kind: kind_of(&bucket), bucket });
+    call.ok(&Vec::from_iter(listed))
+}
+
+async fn create(mut call: Call<'_>) -> Result<Response, Problem> {
+    let bucket = parsed::<NewBucket>(with_underscores(call.json().await?)?)?.policy()?;
+    call.ok(&call.ask(&BucketCreate { bucket, request: 0 }).await?)
+}
+
+/// A body whose fields may have hyphens, as the options of the command line do.
+fn with_underscores(body: Map<String, Value>) -> Result<Value, Problem> {
+    let mut fields = Map::new();
+    for (name, value) in body {
+        if fields.insert(name.replace('-', "_"), value).is_some() {
+            return Err(Problem::bad_request(format!("invalid body: `{name}` is given in two spellings")));
+        }
+    }
+    Ok(fields.into())
+}
+
+/// Checks the fields by the schema, since serde can't refuse the unknown fields of a flattened struct.
+fn parsed<T: DeserializeOwned + JsonSchema>(body: Value) -> Result<T, Problem> {
+    known_fields::check::<T>(&body)?;
+    serde_json::from_value(body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
+}
+
 /// The fields of [`NewBucket`] that never change.
-const FIXED_FIELDS: [&str; 7] = ["name", "keyspace", "conflict", "durability", "ordered", "partitioned", "value_type"];
+const FIXED_FIELDS: [&str; 9] =
+    ["name", "keyspace", "conflict", "linearizable", "durability", "ordered", "partitioned", "value_type", "type"];
 
 async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
-    let body: serde_json::Value = call.json().await?;
+    let body = with_underscores(call.json().await?)?;
     if body.get("n").is_some() {
         let cause = "`n` follows the replication of the bucket's keyspace: stage a change of replication in the layout";
         return Err(Problem::bad_request(cause.to_owned()));
@@ -68,8 +118,19 @@ async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
             )));
         }
     }
-    let update =
-        serde_json::from_value(body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))?;
+    let PolicyChanges { mut update, words, ttl_delay } = parsed(body)?;
+    update.ttl_ms = words.ttl_ms(update.ttl_ms)?;
+    update.quota_bytes = words.quota_bytes(update.quota_bytes)?;
+    update.feed_retention_ms = words.feed_retention_ms(update.feed_retention_ms)?;
+    // `feed` alone must not reset the retention of an existing feed to the default.
+    if words.feed == Some(true)
+        && update.feed_retention_ms.is_none()
+        && !call.gateway.bucket(&call.bucket, 0).await?.has_feed()
+    {
+        update.feed_retention_ms = Some(FEED_RETENTION_DEFAULT_MS);
+    }
+    let delay_ms = ttl_delay.map(|text| if text == NONE { Ok(0) } else { duration_ms("ttl_delay", &text) });
+    update.ttl_delay_ms = agreed(["ttl_delay", "ttl_delay_ms"], delay_ms.transpose()?, update.ttl_delay_ms)?;
     send(&call, None, BucketEdit::Update(update)).await
 }
 
@@ -83,9 +144,83 @@ async fn send(call: &Call<'_>, id: Option<BucketId>, change: BucketEdit) -> Resu
 
     call.ok(&call.ask(&BucketChange { name, id, change, request: 0 }).await?)
 }
-/// The fields of `Bucket`. A field that is left out gets the default of `cartwheel bucket create`.
+
+/// The command line's word for no quota and no delay.
+const NONE: &str = "none";
+
+/// The command line's words for settings that also have a field in milliseconds or bytes.
 #[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+struct Words {
+    /// Whether the bucket has a change feed; by default with a retention of one day.
+    feed: Option<bool>,
+    /// How long a cursor of the change feed stays valid, such as `1d`; turns the feed on.
+    feed_retention: Option<String>,
+    /// The time to live of a write that sets none, such as `30m`, or `never`.
+    ttl: Option<String>,
+    /// The size of one copy above which puts are refused, such as `10GiB`, or `none`.
+    quota: Option<String>,
+}
+
+impl Words {
+    fn ttl_ms(&self, given: Option<u64>) -> Result<Option<u64>, Problem> {
+        let ttl = self.ttl.as_deref().map(str::parse::<Ttl>).transpose();
+        let ttl = ttl.map_err(|error| Problem::bad_request(error.to_string()))?;
+        agreed(["ttl", "ttl_ms"], ttl.map(|ttl| ttl.0), given)
+    }
+
+    fn quota_bytes(&self, given: Option<u64>) -> Result<Option<u64>, Problem> {
+        let bytes = match self.quota.as_deref().map(|text| (text, text.parse())) {
+            None => None,
+            Some((NONE, _)) => Some(0),
+            // The parser returns `u64::MAX` on overflow.
+            Some((_, Ok(ByteSize(bytes)))) if (1..u64::MAX).contains(&bytes) => Some(bytes),
+            Some(_) => return Err(Problem::bad_request("`quota` is a size above zero, such as 10GiB, or `none`")),
+        };
+        agreed(["quota", "quota_bytes"], bytes, given)
+    }
+
+    /// `None` unless the request has a retention, or turns the feed off.
+    fn feed_retention_ms(&self, given: Option<u64>) -> Result<Option<u64>, Problem> {
+        let retention = self.feed_retention.as_deref().map(|text| duration_ms("feed_retention", text));
+        let retention_ms = agreed(["feed_retention", "feed_retention_ms"], retention.transpose()?, given)?;
+        let name = if given.is_some() { "feed_retention_ms" } else { "feed_retention" };
+        let has_feed = agreed(["feed", name], self.feed, retention_ms.map(|ms| ms > 0))?;
+        Ok(if has_feed == Some(false) { Some(0) } else { retention_ms })
+    }
+}
+
+fn duration_ms(name: &str, text: &str) -> Result<u64, Problem> {
+    match text.parse() {
+        Ok(Ttl(ms @ 1..)) => Ok(ms),
+        _ => Err(Problem::bad_request(format!("`{name}` is a duration with its unit, such as 12h or 2d"))),
+    }
+}
+
+/// The value of a setting that has two names.
+fn agreed<T: PartialEq>(names: [&str; 2], first: Option<T>, second: Option<T>) -> Result<Option<T>, Problem> {
+    if first.is_some() && second.is_some() && first != second {
+        let [first, second] = names;
+        return Err(Problem::bad_request(format!("`{first}` and `{second}` contradict each other: leave one out")));
+    }
+    Ok(first.or(second))
+}
+
+/// The new values of the settings of a bucket. A setting that is left out keeps its value.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(deny_unknown_fields, rename = "BucketUpdate")]
+struct PolicyChanges {
+    #[serde(flatten)]
+    update: BucketUpdate,
+    #[serde(flatten)]
+    words: Words,
+    /// How long the items of a table stay readable after their expiry, such as `2d`, or `none`.
+    ttl_delay: Option<String>,
+}
+
+/// The fields of `Bucket`, and the command line's words for them. A field that is left out gets the default of
+/// `cartwheel bucket create`.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
 pub struct NewBucket {
     name: String,
     n: Option<u8>,
@@ -111,13 +246,25 @@ pub struct NewBucket {
     rate_limit: Option<u32>,
     redis_database: Option<u8>,
     redis_atomicity: Option<RedisAtomicity>,
+    /// The same as `value_type`.
+    r#type: Option<ValueType>,
+    /// True is the same as the conflict rule `linearizable`.
+    linearizable: Option<bool>,
+    #[serde(flatten)]
+    words: Words,
 }
 
 impl NewBucket {
-    pub fn policy(self) -> Bucket {
+    pub fn policy(self) -> Result<Bucket, Problem> {
         let default = Bucket::default_bucket(self.n.unwrap_or(N_DEFAULT));
-        let value_type = self.value_type.unwrap_or(default.value_type);
-        Bucket {
+        let value_type = agreed(["type", "value_type"], self.r#type, self.value_type)?.unwrap_or(default.value_type);
+        let by_conflict = self.conflict.map(|conflict| conflict == ConflictRule::Linearizable);
+        let conflict = match agreed(["linearizable", "conflict"], self.linearizable, by_conflict)? {
+            Some(true) => ConflictRule::Linearizable,
+            _ => self.conflict.unwrap_or(default.conflict),
+        };
+        let retention_ms = if self.words.feed == Some(true) { FEED_RETENTION_DEFAULT_MS } else { 0 };
+        Ok(Bucket {
             name: self.name,
             keyspace: self.keyspace,
             r: self.r.unwrap_or(default.r),
@@ -126,23 +273,67 @@ impl NewBucket {
             pw: self.pw.unwrap_or(default.pw),
             dw: self.dw.unwrap_or(default.dw),
             strict: self.strict.unwrap_or(default.strict),
-            conflict: self.conflict.unwrap_or(default.conflict),
+            conflict,
             durability: self.durability.unwrap_or(default.durability),
             key_len_max: self.key_len_max.unwrap_or(default.key_len_max),
             value_len_max: self.value_len_max.unwrap_or(default.value_len_max),
             siblings_max: self.siblings_max.unwrap_or(default.siblings_max),
-            ttl_ms: self.ttl_ms.unwrap_or(default.ttl_ms),
+            ttl_ms: self.words.ttl_ms(self.ttl_ms)?.unwrap_or(default.ttl_ms),
             ordered: self.ordered.unwrap_or(default.ordered),
             partitioned: self.partitioned.unwrap_or(default.partitioned),
             value_type,
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
-            feed_retention_ms: self.feed_retention_ms.unwrap_or(default.feed_retention_ms),
-            quota_bytes: self.quota_bytes.unwrap_or(default.quota_bytes),
+            feed_retention_ms: self.words.feed_retention_ms(self.feed_retention_ms)?.unwrap_or(retention_ms),
+            quota_bytes: self.words.quota_bytes(self.quota_bytes)?.unwrap_or(default.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
             redis_database: self.redis_database,
             table: None,
             redis_atomicity: self.redis_atomicity.unwrap_or(default.redis_atomicity),
             ..default
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn policy(fields: &str) -> Result<Bucket, String> {
+        let body = serde_json::from_str(&format!(r#"{{"name":"b",{fields}}}"#)).unwrap();
+        let policy = with_underscores(body).and_then(parsed::<NewBucket>).and_then(NewBucket::policy);
+        policy.map_err(|problem| problem.detail().to_owned())
+    }
+
+    #[test]
+    fn the_words_of_the_command_line_mean_the_fields_of_a_policy() {
+        for (words, fields) in [
+            (r#""type":"map""#, r#""value_type":"map""#),
+            (r#""linearizable":true"#, r#""conflict":"linearizable""#),
+            (r#""linearizable":false,"conflict":"lww""#, r#""conflict":"lww""#),
+            (r#""feed":true"#, r#""feed_retention_ms":86400000"#),
+            (r#""feed":true,"feed-retention":"1m""#, r#""feed_retention_ms":60000"#),
+            (r#""ttl":"30m","quota":"10GiB""#, r#""ttl_ms":1800000,"quota_bytes":10737418240"#),
+            (r#""ttl":"never","quota":"none","feed":false,"rate-limit":5"#, r#""rate_limit":5"#),
+        ] {
+            assert_eq!(policy(words).unwrap(), policy(fields).unwrap(), "{words}");
+        }
+    }
+
+    #[test]
+    fn contradictions_and_unknown_fields_are_refused() {
+        for (fields, cause) in [
+            (r#""type":"set","value_type":"map""#, "contradict"),
+            (r#""linearizable":true,"conflict":"lww""#, "contradict"),
+            (r#""linearizable":false,"conflict":"linearizable""#, "contradict"),
+            (r#""feed":false,"feed_retention":"1d""#, "contradict"),
+            (r#""feed":true,"feed_retention_ms":0"#, "contradict"),
+            (r#""ttl":"1s","ttl_ms":5"#, "contradict"),
+            (r#""feed-retention":"1d","feed_retention":"2d""#, "two spellings"),
+            (r#""quota":"much""#, "10GiB"),
+            (r#""fed":true"#, "`feed`, "),
+        ] {
+            let error = policy(fields).unwrap_err();
+            assert!(error.contains(cause), "{fields}: {error}");
         }
     }
 }

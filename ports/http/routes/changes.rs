@@ -15,13 +15,14 @@ use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::options::{Encoding, decoded};
-use super::values::{JsonKey, Values};
+use super::options::{Encoding, Format, decoded};
+use super::values::{AnyJson, JsonKey, Values};
 use crate::body::{Response, response, to_json};
 use crate::call::Call;
 use crate::encoder::Encoder;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
+use crate::view::View;
 
 const EVENT_STREAM: &str = "text/event-stream";
 
@@ -49,6 +50,8 @@ struct WatchQuery {
     limit: u32,
     /// The longest wait for an event: 5000 by default, and at most 50000.
     wait_ms: Option<u32>,
+    /// The format of the values.
+    format: Format,
     /// The encoding of prefix and key, for bytes that are not UTF-8.
     encoding: Option<Encoding>,
 }
@@ -67,6 +70,9 @@ struct Changes {
 #[derive(Serialize, JsonSchema)]
 struct Event {
     key: JsonKey,
+    /// With `format=json`, the key attributes of a table's item.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attributes: Option<AnyJson>,
     kind: EventKind,
     #[serde(flatten)]
     values: Values,
@@ -92,51 +98,59 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-fn watch_of(call: &Call<'_>) -> Result<Watch, Problem> {
+/// The watch of a request, and the view for its events.
+async fn watch_of(call: &Call<'_>) -> Result<(Watch, Option<View>), Problem> {
     let query: WatchQuery = call.query()?;
     if query.key.is_some() && !query.prefix.is_empty() {
         return Err(Problem::bad_request("give a key or a prefix, not both"));
     }
     let text = query.key.as_ref().unwrap_or(&query.prefix).as_bytes();
+    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
     let prefix = match query.encoding {
         Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text, "the key or prefix")?,
+        None if query.key.is_some() => View::of(&bucket).stored_key(text)?,
         None => Bytes::copy_from_slice(text),
     };
     let share = query.share.as_deref().map(WatchedKeys::parse_share).transpose().map_err(Problem::bad_request)?;
     let cursor = call.header("last-event-id")?.unwrap_or(&query.cursor);
-    Ok(Watch {
+    let watch = Watch {
         bucket: call.bucket.clone(),
         cursor: decoded(&BASE64_URL_SAFE_NO_PAD, cursor.as_bytes(), "the cursor")?,
         keys: WatchedKeys { prefix, is_key: query.key.is_some(), share },
         from_now: query.from_now,
         limit: query.limit,
         wait_ms: query.wait_ms.unwrap_or(WAIT_DEFAULT_MS).min(WAIT_MAX_MS),
-    })
+    };
+    Ok((watch, query.format.view(&bucket)))
 }
 
 async fn poll(call: Call<'_>) -> Result<Response, Problem> {
-    let watch = watch_of(&call)?;
-    let changes = Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?);
+    let (watch, view) = watch_of(&call).await?;
+    let changes = Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?, view.as_ref());
     call.reply_with_values(StatusCode::OK, changes.values_len(), changes).await
 }
 
 /// Streams server-sent events. A batch is read only after the last one was taken, so a slow reader holds one batch.
 async fn events(call: Call<'_>) -> Result<Response, Problem> {
-    let watch = watch_of(&call)?;
+    // A retryable error goes out with status 200: after any other status, a browser would never reconnect.
+    let retry_later = |error| Ok(response(StatusCode::OK, EVENT_STREAM, problem(error)));
+    let (watch, view) = match watch_of(&call).await {
+        Err(error) if error.status() == StatusCode::SERVICE_UNAVAILABLE.as_u16() => return retry_later(error),
+        watch => watch?,
+    };
     let wait_ms = watch.wait_ms.max(100);
-    let mut reader =
-        EventReader { gateway: call.gateway.clone(), encoder: call.shared.encoder.clone(), caller: call.caller, watch };
+    let (gateway, encoder) = (call.gateway.clone(), call.shared.encoder.clone());
+    let mut reader = EventReader { gateway, encoder, caller: call.caller, watch, view };
     // The first batch does not wait for events, so that a permanent error can become the status of the response.
     let first = match reader.next_message(0).await {
-        // A retryable error goes out with status 200: after any other status, a browser would never reconnect.
-        Err(error) if error.is_retryable() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
+        Err(error) if error.is_retryable() => return retry_later(error.into()),
         first => first?,
     };
     let rest = stream::unfold(Some(reader), move |reader| async move {
         let mut reader = reader?;
         match reader.next_message(wait_ms).await {
             Ok(message) => Some((message, Some(reader))),
-            Err(error) => Some((problem(error), None)),
+            Err(error) => Some((problem(error.into()), None)),
         }
     });
     let frames = stream::iter([first]).chain(rest).map(|bytes| Ok::<_, Infallible>(Frame::data(bytes)));
@@ -153,6 +167,7 @@ struct EventReader {
     encoder: Encoder,
     caller: Caller,
     watch: Watch,
+    view: Option<View>,
 }
 
 impl EventReader {
@@ -161,10 +176,14 @@ impl EventReader {
         self.watch.wait_ms = wait_ms;
         let watched = self.gateway.ask(&self.caller, &self.watch, wait_ms + PAGE_MS).await?;
         self.watch.cursor = watched.cursor.clone();
-        let changes = Changes::of(watched);
+        let changes = Changes::of(watched, self.view.as_ref());
         let values_len = changes.values_len();
-        let encode =
-            move || [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into();
+        let encode = move || {
+            let mut json = Vec::from(to_json(&changes));
+            // A line break would end the data. Stored JSON can have line breaks only between its tokens.
+            json.retain(|byte| !matches!(byte, b'\n' | b'\r'));
+            [b"data: ", &json[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into()
+        };
         let account = self.caller.account();
         let message = self.encoder.run(account, values_len, encode).await?;
         // No check for room: the watch has passed one for this batch. The bytes count until the client has read them.
@@ -172,17 +191,18 @@ impl EventReader {
     }
 }
 
-fn problem(error: RequestError) -> Bytes {
-    [b"event: problem\ndata: ", &to_json(&Problem::from(error))[..], b"\n\n"].concat().into()
+fn problem(error: Problem) -> Bytes {
+    [b"event: problem\ndata: ", &to_json(&error)[..], b"\n\n"].concat().into()
 }
 
 impl Changes {
-    fn of(Watched { events, cursor, is_caught_up }: Watched) -> Self {
+    fn of(Watched { events, cursor, is_caught_up }: Watched, view: Option<&View>) -> Self {
         let events = events.into_iter().map(|event| Event {
             key: JsonKey::new(&event.key),
+            attributes: AnyJson::of_key(&event.key, view),
             kind: event.kind,
             version: event.state.version.map(|version| version.to_string()),
-            values: Values::new(event.state.values, &event.state.context, None),
+            values: Values::new(event.state.values, &event.state.context, None, view),
         });
         Self { events: events.collect(), cursor: BASE64_URL_SAFE_NO_PAD.encode(cursor), is_caught_up }
     }

@@ -20,6 +20,6 @@ pub fn parse_parameters(text: &str) {
     let headers: HeaderMap = headers.filter_map(|(name, line)| Some((name, line.parse().ok()?))).collect();
     let _ = (dispatch::login(&headers), dispatch::check(&headers, Some(&[])));
     if let Some(Ok(bucket)) = lines.next().map(serde_json::from_str::<NewBucket>) {
-        let _ = bucket.policy().resolved().check(3);
+        let _ = bucket.policy().map(|policy| policy.resolved().check(3));
     }
 }

@@ -74,6 +74,6 @@ async fn judge<T>(call: &Call<'_>, verdict: impl FnOnce(&Observations<'_>) -> T)
     let statuses: Vec<_> =
         replies.iter().filter_map(|member| member.reply.clone()).filter(|status| status.is_serving).collect();
     let (cluster, ring) = (call.ask(&Cluster {}).await?, call.ask(&Ring {}).await?);
-    let buckets: Vec<_> = call.ask(&BucketList {}).await?.into_iter().map(|own| own.bucket).collect();
+    let buckets: Vec<_> = call.ask(&BucketList::ALL).await?.into_iter().map(|own| own.bucket).collect();
     Ok(verdict(&Observations { cluster: &cluster, ring: &ring, buckets: &buckets, statuses: &statuses }))
 }

@@ -12,12 +12,13 @@ use hyper::{Method, StatusCode};
 
 use super::contexts::{CONTEXT, GivenContext, ReadContext, original_tag};
 use super::options::KeyQuery;
-use super::values::{Elements, Values};
+use super::values::{Elements, Fields, Values};
 use crate::body::{JSON, Response, hold, response, whole};
 use crate::call::Call;
 use crate::problem::{Problem, with_version};
 use crate::route::ANY;
 use crate::route::{Action, Content, Route};
+use crate::view::View;
 
 pub const IF_NONE_MATCH: &str = "if-none-match";
 
@@ -35,7 +36,7 @@ pub fn routes() -> Vec<Route> {
  .responds(304, "The key is unchanged.", None)
         .responds(
             200,
-            "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In a linearizable bucket, Cartwheel-Version and ETag have the version. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
+            "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In a linearizable bucket, Cartwheel-Version and ETag have the version. In JSON, a set is {\"elements\": [...], \"context\": ...}, a map is {\"values\": {...}, \"counters\": {...}, \"context\": ...}, and a counter is a number.",
             Content::of(ANY),
         )
         .responds(
@@ -92,16 +93,17 @@ pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part
     }
 }
 
-async fn read(call: Call<'_>) -> Result<Response, Problem> {
+async fn read(mut call: Call<'_>) -> Result<Response, Problem> {
     let query: KeyQuery = call.query()?;
+    let bucket = query.resolve_key(&mut call).await?;
+    let (value_type, view) = (bucket.value_type, query.format.view(&bucket));
     let (Got { values, context, version, .. }, has_more) = get(&call, &query, false).await?;
-    let headers = ReadContext::new(&call, &query.key(&call)?, &context);
+    let headers = ReadContext::new(&call, &call.key, &context);
     let tag =
         (!values.is_empty()).then(|| version.map_or_else(|| headers.tag(values.len()), |version| version.to_string()));
     let is_known = tag.as_ref().is_some_and(|tag| is_known(&call, tag));
-    let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
-    let expires_ms =
-        values.first().filter(|_| values.len() == 1 && value_type != ValueType::Set).and_then(|value| value.expires_ms);
+    let is_one_value = values.len() == 1 && !matches!(value_type, ValueType::Set | ValueType::Map);
+    let expires_ms = values.first().filter(|_| is_one_value).and_then(|value| value.expires_ms);
     let mut response = match &values[..] {
         [] => Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response(),
         _ if is_known => {
@@ -111,17 +113,13 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         }
         elements if value_type == ValueType::Set && !has_more => call.ok(&Elements::new(elements, &context))?,
         [total] if value_type == ValueType::Counter => response(StatusCode::OK, JSON, total.value.clone()),
-        [Sibling { value, attributes, .. }] if !has_more => {
-            let mut response =
-                response(StatusCode::OK, "application/octet-stream", hold(call.caller.account(), value.clone())?);
-            let content_type = attributes.as_ref().and_then(|own| HeaderValue::from_str(&own.content_type).ok());
-            if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) {
-                response.headers_mut().insert(CONTENT_TYPE, content_type);
-            }
-            response
+        fields if value_type == ValueType::Map && !has_more => {
+            let fields = Fields::new(fields, &context, query.format);
+            call.reply_with_values(StatusCode::OK, fields.values_len(), fields).await?
         }
+        [value] if !has_more => one_value(&call, value, view).await?,
         _ => {
-            let siblings = Values::new(values, &context, None);
+            let siblings = Values::new(values, &context, None, view.as_ref());
             call.reply_with_values(StatusCode::MULTIPLE_CHOICES, siblings.values_len(), siblings).await?
         }
     };
@@ -131,19 +129,40 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
     Ok(with_version(headers.add_to(response, tag.as_deref()), version))
 }
 
+/// The response whose body is the value. With a view, the item of a table and a Redis collection are decoded.
+async fn one_value(call: &Call<'_>, sibling: &Sibling, view: Option<View>) -> Result<Response, Problem> {
+    let account = call.caller.account();
+    if let Some(view) = view {
+        let Sibling { value, attributes, .. } = sibling.clone();
+        let decode = move || Bytes::from(view.value_json(&value, attributes.as_deref()).unwrap_or_default());
+        let json = call.shared.encoder.run(account, sibling.value.len(), decode).await?;
+        if !json.is_empty() {
+            return Ok(response(StatusCode::OK, JSON, hold(account, json)?));
+        }
+    }
+    let mut response = response(StatusCode::OK, "application/octet-stream", hold(account, sibling.value.clone())?);
+    let content_type = sibling.attributes.as_ref().and_then(|own| HeaderValue::from_str(&own.content_type).ok());
+    if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) {
+        response.headers_mut().insert(CONTENT_TYPE, content_type);
+    }
+    Ok(response)
+}
+
 /// Whether `If-None-Match` has this entity tag, by the weak comparison of RFC 9110.
 fn is_known(call: &Call<'_>, tag: &str) -> bool {
     let lists = call.head.headers.get_all(IF_NONE_MATCH).into_iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).any(|given| given == "*" || original_tag(given) == Some(tag))
 }
 
-async fn explain(call: Call<'_>) -> Result<Response, Problem> {
-    let (Got { values, context, explain, version, .. }, _) = get(&call, &call.query()?, true).await?;
-    let values = Values::new(values, &context, explain);
+async fn explain(mut call: Call<'_>) -> Result<Response, Problem> {
+    let query: KeyQuery = call.query()?;
+    let view = query.format.view(&*query.resolve_key(&mut call).await?);
+    let (Got { values, context, explain, version, .. }, _) = get(&call, &query, true).await?;
+    let values = Values::new(values, &context, explain, view.as_ref());
     Ok(with_version(call.reply_with_values(StatusCode::OK, values.values_len(), values).await?, version))
 }
 
-async fn locate(call: Call<'_>) -> Result<Response, Problem> {
-    let key = call.query::<KeyQuery>()?.key(&call)?;
-    call.ok(&call.ask(&Locate { bucket: call.bucket.clone(), key }).await?)
+async fn locate(mut call: Call<'_>) -> Result<Response, Problem> {
+    call.query::<KeyQuery>()?.resolve_key(&mut call).await?;
+    call.ok(&call.ask(&Locate { bucket: call.bucket.clone(), key: call.key.clone() }).await?)
 }

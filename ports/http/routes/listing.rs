@@ -2,6 +2,7 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{List, Scan, Scanned};
@@ -11,12 +12,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::keys::fetch;
-use super::options::{Encoding, decoded};
-use super::values::{JsonKey, Values};
+use super::options::{Encoding, Format, decoded};
+use super::values::{AnyJson, JsonKey, Values};
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
+use crate::view::View;
 
 /// The most keys of a page with values, unless the request sets a limit.
 const ENTRIES_DEFAULT: u32 = 100;
@@ -46,6 +48,8 @@ struct ListQuery {
     delimiter: String,
     /// Read the values of the keys too, at most 32 MiB for a page.
     values: bool,
+    /// The format of the values.
+    format: Format,
     /// The encoding of prefix, start, end and delimiter, for bytes that are not UTF-8.
     encoding: Option<Encoding>,
 }
@@ -55,6 +59,10 @@ struct ListQuery {
 #[derive(Serialize, JsonSchema)]
 struct Page {
     keys: Vec<JsonKey>,
+    /// For a table with `format=json`, the key attributes of each key, in the order of the keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<AnyJson>>")]
+    attributes: Option<Vec<Option<AnyJson>>>,
     /// The values of each key, in the order of the keys, if they were requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<Vec<Values>>,
@@ -100,16 +108,20 @@ impl ListQuery {
 
 async fn list(call: Call<'_>) -> Result<Response, Problem> {
     let query: ListQuery = call.query()?;
-    let Scanned { keys, prefixes, next, incomplete } = page(&call, &query).await?;
+    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
+    let view = query.format.view(&bucket);
+    let Scanned { keys, prefixes, next, incomplete } = page(&call, &query, &bucket).await?;
     let (keys, values) = if query.values {
-        let (keys, values) = with_values(&call, &keys).await?;
+        let (keys, values) = with_values(&call, &keys, view.as_ref()).await?;
         (keys, Some(values))
     } else {
         (keys, None)
     };
     let values_len = values.iter().flatten().map(Values::values_len).sum();
+    let table = view.filter(View::is_table);
     let page = Page {
         keys: as_json(&keys),
+        attributes: table.map(|view| keys.iter().map(|key| AnyJson::of_key(key, Some(&view))).collect()),
         values,
         prefixes: (!query.delimiter.is_empty()).then(|| as_json(&prefixes)),
         next: (!next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&next)),
@@ -122,9 +134,8 @@ fn as_json(keys: &[Bytes]) -> Vec<JsonKey> {
     keys.iter().map(|key| JsonKey::new(key)).collect()
 }
 
-async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
+async fn page(call: &Call<'_>, query: &ListQuery, bucket: &Bucket) -> Result<Scanned, Problem> {
     let scan = query.scan(&call.bucket)?;
-    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
     if query.has_range() || bucket.ordered {
         return Ok(call.ask(&scan).await?);
     }
@@ -134,7 +145,11 @@ async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
 }
 
 /// Reads the keys, and leaves out the keys that no longer have a value.
-async fn with_values(call: &Call<'_>, keys: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
+async fn with_values(
+    call: &Call<'_>,
+    keys: &[Bytes],
+    view: Option<&View>,
+) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
     let (mut found, mut values, mut len) = (Vec::new(), Vec::new(), 0);
     for keys in keys.chunks(GETS_AT_ONCE) {
         let get = async |key: &Bytes| {
@@ -148,7 +163,7 @@ async fn with_values(call: &Call<'_>, keys: &[Bytes]) -> Result<(Vec<Bytes>, Vec
             }
             if !got.values.is_empty() {
                 found.push(key.clone());
-                values.push(Values::new(got.values, &got.context, None));
+                values.push(Values::new(got.values, &got.context, None, view));
             }
         }
     }

@@ -5,6 +5,7 @@ mod buckets;
 mod changes;
 mod console;
 mod contexts;
+mod extensions;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod health;
@@ -41,6 +42,7 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         queries::routes(),
         transactions::routes(),
         changes::routes(),
+        extensions::routes(),
         health::routes(),
         admin::queries(),
         admin::commands(),
@@ -52,3 +54,17 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
 });
 
 static OPENAPI: LazyLock<Bytes> = LazyLock::new(|| to_json(&openapi::document(&ROUTES)));
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_guide_has_a_row_for_each_route() {
+        let guide = include_str!("../../../docs/using/HTTP.md");
+        for route in ROUTES.iter().filter(|route| !route.responses.is_empty()) {
+            let start = format!("| `{} {}` |", route.method, route.path);
+            assert!(guide.contains(&start), "docs/using/HTTP.md lacks the row {start}");
+        }
+    }
+}

@@ -1,7 +1,10 @@
 //! The query parameters and headers of the key-value API.
 
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::message::client::Expiry;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
@@ -16,6 +19,7 @@ use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::ttl::Ttl;
+use crate::view::View;
 
 /// The cluster time in milliseconds since 1970: of a response, or the client's timestamp of a write.
 pub const TIME: &str = "cartwheel-time";
@@ -46,9 +50,14 @@ pub struct KeyQuery {
     ttl: Option<String>,
     /// For a PUT: replace all values of the key, without a context.
     pub replace: bool,
-    /// For a GET of a set: read only this element, and answer 404 if the set lacks it.
+    /// For a PUT: write only if the key has no value, as with `If-None-Match: *`.
+    #[serde(alias = "if-absent")]
+    pub if_absent: bool,
+    /// For a GET of a set or a map: read only this element or field, and answer 404 if the key lacks it.
     pub element: Option<String>,
-    /// The encoding of the key in the path, for keys such as `..`, which clients remove from a path.
+    /// For a GET: the format of the values in the response.
+    pub format: Format,
+    /// The encoding of the stored key in the path, for keys such as `..`, which clients remove from a path.
     encoding: Option<Encoding>,
 }
 
@@ -56,6 +65,24 @@ pub struct KeyQuery {
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {
     Base64url,
+}
+
+/// The format of the values in a response.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    /// Each value as it is stored.
+    #[default]
+    Base64,
+    /// JSON as JSON and text as text. The items and keys of tables and the collections of Redis are decoded.
+    Json,
+}
+
+impl Format {
+    /// The view that decodes the keys and values of a response; `None` if they are returned as they are stored.
+    pub fn view(self, bucket: &Bucket) -> Option<View> {
+        (self == Self::Json).then(|| View::of(bucket))
+    }
 }
 
 impl KeyQuery {
@@ -77,23 +104,27 @@ impl KeyQuery {
         self.ttl.as_deref().map(expiry).transpose()
     }
 
-    /// The operation on the key of the path, with these options.
+    /// The operation on the key of the path, after [`Self::resolve_key`].
     pub fn begin<'a>(&self, call: &'a Call<'_>) -> Result<KeyCall<'a>, Problem> {
         let (is_put, is_read) = (call.head.method == Method::PUT, call.head.method.is_safe());
-        if self.replace && !is_put || self.element.is_some() && !is_read {
-            return Err(Problem::bad_request("`replace` is a parameter of PUT, and `element` of GET"));
+        if (self.replace || self.if_absent) && !is_put || self.element.is_some() && !is_read {
+            return Err(Problem::bad_request("`replace` and `if_absent` are parameters of PUT, and `element` of GET"));
         }
-        let mut key_call = call.gateway.key(&call.caller, &call.bucket, self.key(call)?, self.timeout_ms);
+        let mut key_call = call.gateway.key(&call.caller, &call.bucket, call.key.clone(), self.timeout_ms);
         key_call.options = self.options();
         key_call.has_left = Some(call.has_left);
         Ok(key_call)
     }
 
-    pub fn key(&self, call: &Call<'_>) -> Result<Bytes, Problem> {
-        match self.encoding {
-            Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, &call.key, "the key"),
-            None => Ok(call.key.clone()),
+    /// Replaces the key of the path by the stored key, and returns the policy of its bucket.
+    pub async fn resolve_key(&self, call: &mut Call<'_>) -> Result<Arc<Bucket>, Problem> {
+        let bucket = call.gateway.bucket(&call.bucket, self.timeout_ms).await?;
+        if let Some(Encoding::Base64url) = self.encoding {
+            call.key = decoded(&BASE64_URL_SAFE_NO_PAD, &call.key, "the key")?;
+        } else if bucket.table.is_some() {
+            call.key = View::of(&bucket).stored_key(&call.key)?;
         }
+        Ok(bucket)
     }
 }
 

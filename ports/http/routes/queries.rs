@@ -8,12 +8,13 @@ use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::options::{Encoding, decoded};
+use super::options::{Encoding, Format, decoded};
 use super::values::VersionedValues;
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
+use crate::view::{BadKey, View};
 
 const LIMIT_DEFAULT: u32 = 100;
 
@@ -32,7 +33,9 @@ struct SortKeyRange {
     end: String,
     /// Begin with the greatest sort key.
     reverse: bool,
-    /// The encoding of the partition key, prefix, start and end, for bytes that are not UTF-8.
+    /// The format of the values.
+    format: Format,
+    /// The encoding of the stored partition key, prefix, start and end, for bytes that are not UTF-8.
     encoding: Option<Encoding>,
 }
 
@@ -52,23 +55,25 @@ pub fn routes() -> Vec<Route> {
 
 async fn query(call: Call<'_>) -> Result<Response, Problem> {
     let range: SortKeyRange = call.query()?;
-    let bytes = |text: &[u8], name: &str| match range.encoding {
+    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
+    let bytes = |text: &[u8], name: &str, stored: fn(&View, &[u8]) -> Result<Bytes, BadKey>| match range.encoding {
         Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text, name),
-        None => Ok(Bytes::copy_from_slice(text)),
+        None => Ok(stored(&View::of(&bucket).beside(&call.key), text)?),
     };
     let query = Query {
         bucket: call.bucket.clone(),
-        partition_key: bytes(&call.key, "the partition key")?,
-        prefix: bytes(range.prefix.as_bytes(), "the prefix")?,
-        start: bytes(range.start.as_bytes(), "the start")?,
-        end: bytes(range.end.as_bytes(), "the end")?,
+        partition_key: bytes(&call.key, "the partition key", View::stored_partition_key)?,
+        prefix: bytes(range.prefix.as_bytes(), "the prefix", View::stored_sort_key)?,
+        start: bytes(range.start.as_bytes(), "the start", View::stored_sort_key)?,
+        end: bytes(range.end.as_bytes(), "the end", View::stored_sort_key)?,
         reverse: range.reverse,
         cursor: decoded(&BASE64_URL_SAFE_NO_PAD, range.cursor.as_bytes(), "the cursor")?,
         limit: range.limit.unwrap_or(LIMIT_DEFAULT),
         accepts_progress: None,
     };
     let Queried { items, next, .. } = call.ask(&query).await?;
-    let items = Vec::from_iter(items.into_iter().map(|item| VersionedValues::new(&item.key, item.got)));
+    let view = range.format.view(&bucket);
+    let items = Vec::from_iter(items.into_iter().map(|item| VersionedValues::new(&item.key, item.got, view.as_ref())));
     let values_len = items.iter().map(VersionedValues::values_len).sum();
     let next = (!next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&next));
     call.reply_with_values(StatusCode::OK, values_len, QueryPage { items, next }).await

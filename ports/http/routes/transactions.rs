@@ -1,27 +1,28 @@
 //! Transactions and snapshot reads of the key-value API.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::message::Message;
-use cartwheel::message::client::{BucketKey, GetSnapshot, ItemAction, ItemCondition, Transact, TransactItem};
+use cartwheel::message::client::{BucketKey, Get, GetSnapshot, ItemAction, ItemCondition, Transact, TransactItem};
 use cartwheel::version::{Attributes, RequestId};
-use hyper::header::RETRY_AFTER;
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::options::expiry;
-use super::values::{JsonKey, VersionedValues};
+use super::options::{Format, expiry};
+use super::values::{AnyJson, Given, VersionedValues};
 use super::writes::IDEMPOTENCY_KEY;
-use crate::body::Response;
-use crate::call::Call;
+use crate::body::{JSON, Response};
+use crate::call::{Call, VALUES_JSON_LEN_MAX};
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
-
-/// The longest body of a transaction: one value of the default limit in base64, and more.
-const BODY_LEN_MAX: usize = 2 * 1024 * 1024;
+use crate::view::View;
 
 /// 1 to 1000 items with distinct keys, of linearizable buckets.
 #[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct Transaction {
     items: Vec<TransactionItem>,
 }
@@ -29,18 +30,27 @@ struct Transaction {
 /// A key with at most one condition, and at most one of `put`, `delete` and `increment`. Without any of these three, the
 /// item only checks its condition.
 #[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct TransactionItem {
     bucket: String,
-    key: JsonKey,
+    /// A string, `{"base64": …}`, or an object with the key attributes of a table.
+    key: AnyJson,
     /// The version that the key must have, as decimal text; "0" for no value.
+    #[serde(alias = "if-version")]
     if_version: Option<String>,
-    /// The value that the key must have.
-    if_value: Option<JsonKey>,
+    /// The value that the key must have, byte for byte, in any form of `put`.
+    #[serde(alias = "if-value")]
+    if_value: Option<AnyJson>,
     /// True if the key must have a value, and false if it must have none.
+    #[serde(alias = "if-exists")]
     if_exists: Option<bool>,
-    /// The value to store.
-    put: Option<JsonKey>,
-    /// With `put`, the media type of the value.
+    /// True if the key must have no value; false is no condition.
+    #[serde(alias = "if-absent")]
+    if_absent: Option<bool>,
+    /// The value to store: a string, `{"base64": …}`, or other JSON but null, which is stored as its text.
+    put: Option<AnyJson>,
+    /// With `put`, the media type of the value; for JSON, `application/json` by default.
+    #[serde(alias = "content-type")]
     content_type: Option<String>,
     /// True to delete the key.
     delete: Option<bool>,
@@ -69,14 +79,24 @@ struct CommittedItem {
 
 /// 1 to 1000 distinct keys of linearizable buckets.
 #[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct SnapshotKeys {
     keys: Vec<SnapshotKey>,
 }
 
 #[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct SnapshotKey {
     bucket: String,
-    key: JsonKey,
+    /// A string, `{"base64": …}`, or an object with the key attributes of a table.
+    key: AnyJson,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct SnapshotQuery {
+    /// The format of the values.
+    format: Format,
 }
 
 /// The keys as they all were at one instant, in order.
@@ -94,6 +114,7 @@ pub fn routes() -> Vec<Route> {
         .named("transact");
     let action = Action::Guarded(GetSnapshot::KIND, |call| Box::pin(snapshot(call)));
     let snapshot = Route::new(Method::POST, "/v1/snapshots", "Read several keys at one instant", action)
+        .query::<SnapshotQuery>()
         .body(Content::json::<SnapshotKeys>())
         .replies::<Snapshot>()
         .named("get_snapshot");
@@ -102,47 +123,89 @@ pub fn routes() -> Vec<Route> {
 
 async fn transact(mut call: Call<'_>) -> Result<Response, Problem> {
     let given = call.header(IDEMPOTENCY_KEY)?.filter(|text| !text.is_empty()).map(RequestId::of_text);
-    let Transaction { items } = call.json_within(BODY_LEN_MAX).await?;
+    let Transaction { items } = call.json_within(VALUES_JSON_LEN_MAX).await?;
     let mut message = Transact { items: Vec::new(), request: given.unwrap_or_else(|| call.gateway.request_id()) };
     for (index, item) in items.into_iter().enumerate() {
-        message.items.push(item.into_message().map_err(|problem| problem.with_hint(&format!("see item {index}")))?);
+        let view = View::of(&*readable_bucket(&call, &item.bucket).await?);
+        message
+            .items
+            .push(item.into_message(&view).map_err(|problem| problem.with_hint(&format!("see item {index}")))?);
     }
     let results = match call.ask(&message).await {
         Ok(transacted) => transacted.items,
-        // Some HTTP clients resend any request whose response has `Retry-After`.
-        Err(error) if error.is_ambiguous() && given.is_none() => {
-            let mut response = Problem::from(error).into_response();
-            response.headers_mut().remove(RETRY_AFTER);
-            return Ok(response);
-        }
+        Err(error) if error.is_ambiguous() && given.is_none() => return Ok(Problem::from(error).without_retry()),
         Err(error) => return Err(error.into()),
     };
     let items = results.into_iter().map(|item| CommittedItem { version: item.version.to_string(), total: item.total });
     call.ok(&Committed { items: items.collect() })
 }
 
+/// The policy of an item's bucket. The node checks the item's role later, but parses nothing for a user without any.
+async fn readable_bucket(call: &Call<'_>, name: &str) -> Result<Arc<Bucket>, Problem> {
+    let bucket = call.gateway.bucket(name, 0).await?;
+    if bucket.table.is_some() {
+        call.gateway.authorize(&call.caller, Get::KIND, Some(name))?;
+    }
+    Ok(bucket)
+}
+
+/// The stored form of a key. A key in base64 is a stored key already.
+fn stored_key(key: AnyJson, view: &View) -> Result<Bytes, Problem> {
+    match key.given()? {
+        Given::Binary(key) => Ok(key),
+        Given::Json(_) if !view.is_table() => {
+            Err(Problem::bad_request("outside a table, a key is a string, or an object with the field `base64`"))
+        }
+        Given::Text(key) | Given::Json(key) => Ok(view.stored_key(&key)?),
+    }
+}
+
+/// The stored form of a value. A string or base64 is stored as it is, in a table too.
+fn stored_value(value: Given, key: &[u8], view: &View) -> Result<Bytes, Problem> {
+    match value {
+        Given::Json(json) if view.is_table() => Ok(view.stored_item(Some(key), &json)?.1),
+        value => Ok(value.into_bytes()),
+    }
+}
+
 impl TransactionItem {
-    fn into_message(self) -> Result<TransactItem, Problem> {
-        let condition = match (self.if_version, self.if_value, self.if_exists) {
+    fn into_message(self, view: &View) -> Result<TransactItem, Problem> {
+        let key = stored_key(self.key, view)?;
+        let if_exists = match (self.if_exists, self.if_absent) {
+            (Some(exists), Some(is_absent)) if exists == is_absent => {
+                return Err(Problem::bad_request("if_exists and if_absent contradict each other"));
+            }
+            (_, Some(true)) => Some(false),
+            (if_exists, _) => if_exists,
+        };
+        let condition = match (self.if_version, self.if_value, if_exists) {
             (None, None, None) => None,
             (Some(version), None, None) => match version.parse() {
                 Ok(version) => Some(ItemCondition::Version(version)),
                 Err(_) => return Err(Problem::bad_request("if_version is a version as decimal text, or \"0\"")),
             },
-            (None, Some(value), None) => Some(ItemCondition::Value(value.into_bytes()?)),
+            (None, Some(value), None) => Some(ItemCondition::Value(stored_value(value.given()?, &key, view)?)),
             (None, None, Some(true)) => Some(ItemCondition::Exists),
             (None, None, Some(false)) => Some(ItemCondition::Version(0)),
-            _ => return Err(Problem::bad_request("an item has at most one of if_version, if_value and if_exists")),
+            _ => {
+                return Err(Problem::bad_request(
+                    "an item has at most one of if_version, if_value, if_exists and if_absent",
+                ));
+            }
         };
         let has_ttl = self.ttl.is_some();
         let action = match (self.put, self.content_type, self.delete.unwrap_or(false), self.increment, self.bound) {
             (None, None, false, None, None) if !has_ttl => ItemAction::Check,
             (None, None, true, None, None) if !has_ttl => ItemAction::Delete,
             (None, None, false, Some(delta), bound) => ItemAction::Increment { delta, bound },
-            (Some(value), content_type, false, None, None) => {
+            (Some(value), mut content_type, false, None, None) => {
+                let value = value.given()?;
+                if matches!(value, Given::Json(_)) {
+                    content_type.get_or_insert_with(|| JSON.to_owned());
+                }
                 let attributes =
                     content_type.map(|content_type| Box::new(Attributes { content_type, metadata: Vec::new() }));
-                ItemAction::Store { value: value.into_bytes()?, attributes }
+                ItemAction::Store { value: stored_value(value, &key, view)?, attributes }
             }
             _ => {
                 return Err(Problem::bad_request(
@@ -151,19 +214,25 @@ impl TransactionItem {
             }
         };
         let expiry = self.ttl.as_deref().map(expiry).transpose()?;
-        Ok(TransactItem { bucket: self.bucket, key: self.key.into_bytes()?, condition, action, expiry })
+        Ok(TransactItem { bucket: self.bucket, key, condition, action, expiry })
     }
 }
 
 async fn snapshot(mut call: Call<'_>) -> Result<Response, Problem> {
-    let SnapshotKeys { keys } = call.json_within(BODY_LEN_MAX).await?;
+    let SnapshotQuery { format } = call.query()?;
+    let SnapshotKeys { keys } = call.json_within(VALUES_JSON_LEN_MAX).await?;
     let mut message = GetSnapshot { keys: Vec::new(), update: None };
+    let mut views = Vec::new();
     for SnapshotKey { bucket, key } in keys {
-        message.keys.push(BucketKey { bucket, key: key.into_bytes()? });
+        let policy = readable_bucket(&call, &bucket).await?;
+        views.push(format.view(&policy));
+        message.keys.push(BucketKey { bucket, key: stored_key(key, &View::of(&policy))? });
     }
     let got = call.ask(&message).await?.items;
-    let keys = message.keys.into_iter().map(|key| key.key);
-    let items = Vec::from_iter(keys.zip(got).map(|(key, got): (Bytes, _)| VersionedValues::new(&key, got)));
+    let mut items = Vec::new();
+    for ((key, view), got) in message.keys.iter().zip(&views).zip(got) {
+        items.push(VersionedValues::new(&key.key, got, view.as_ref()));
+    }
     let values_len = items.iter().map(VersionedValues::values_len).sum();
     call.reply_with_values(StatusCode::OK, values_len, Snapshot { items }).await
 }

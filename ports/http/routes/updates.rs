@@ -1,9 +1,13 @@
-//! Operations on sets, counters and expiries.
+//! Operations on sets, counters, maps and expiries.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cartwheel::bucket::ValueType;
 use cartwheel::message::Message;
-use cartwheel::message::client::{Operation, Put, PutDone};
-use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put, PutDone};
+use cartwheel_actors::KeyCall;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,12 +15,32 @@ use serde::{Deserialize, Serialize};
 use super::contexts::acknowledged;
 use super::keys::{IF_NONE_MATCH, KEY_PATH};
 use super::options::{KeyQuery, expiry};
-use super::values::JsonKey;
+use super::values::{AnyJson, JsonKey};
 use super::writes::{IDEMPOTENCY_KEY, IF_MATCH, begin, check_retry_time, problem};
 use crate::body::{JSON, Response, to_json, whole};
-use crate::call::Call;
+use crate::call::{Call, VALUES_JSON_LEN_MAX};
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
+
+/// The body of a request, whose form depends on the type of the bucket.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+enum KeyUpdate {
+    One(Update),
+    OfMap(MapChanges),
+}
+
+/// Changes of the fields of a map, which are applied together: first the removal, and then the others.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct MapChanges {
+    /// The new values of fields: each a string, `{"base64": …}`, or other JSON, which is stored as its text.
+    set: Option<BTreeMap<String, AnyJson>>,
+    /// The numbers to add to counters. After an error of the kind `OutcomeUnknown`, a retry may count twice.
+    increment: Option<BTreeMap<String, i64>>,
+    /// The names of the fields to remove.
+    remove: Option<ElementList>,
+}
 
 /// One operation on a key.
 #[derive(Deserialize, JsonSchema)]
@@ -55,20 +79,20 @@ impl ElementList {
 /// The result of an operation, as a read quorum saw it.
 #[derive(Serialize, JsonSchema)]
 struct Updated {
-    /// How many of the elements the set had; after `expire`, 1 if the key had a value and 0 otherwise.
+    /// How many of the elements the set had, or how many of the fields to remove the map had; after `expire`, 1 if the key had a value and 0 otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     found: Option<u32>,
-    /// The total after an increment.
+    /// The total after an increment; in a map, only if exactly one counter was incremented.
     #[serde(skip_serializing_if = "Option::is_none")]
     total: Option<i64>,
 }
 
 pub fn routes() -> Vec<Route> {
     let action = Action::Guarded(Put::KIND, |call| Box::pin(post(call)));
-    let route = Route::new(Method::POST, KEY_PATH, "Change a set, a counter or an expiry", action)
+    let route = Route::new(Method::POST, KEY_PATH, "Change a set, a counter, a map or an expiry", action)
         .query::<KeyQuery>()
-        .header(IDEMPOTENCY_KEY, "A unique text: requests with the same text, key and operation are one write. Only an add, a remove, and an increment in a linearizable bucket have one.")
-        .body(Content::json::<Update>())
+        .header(IDEMPOTENCY_KEY, "A unique text: requests with the same text, key and operation are one write. Only an add, a remove, an update of a map without an increment, and an increment in a linearizable bucket have one.")
+        .body(Content::json::<KeyUpdate>())
         .replies::<Updated>()
         .with_key_headers()
         .named("update_key");
@@ -77,14 +101,52 @@ pub fn routes() -> Vec<Route> {
 
 async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     if call.header(IF_MATCH)?.or(call.header(IF_NONE_MATCH)?).is_some() {
-        return Err(Problem::bad_request("an operation on a set, a counter or an expiry has no condition"));
+        return Err(Problem::bad_request("an operation on a set, a counter, a map or an expiry has no condition"));
     }
     let query: KeyQuery = call.query()?;
-    let hint = "the body is exactly one operation: add, remove, increment, increment_within or expire";
-    let update = call.json::<Update>().await.map_err(|problem| problem.with_hint(hint))?;
-    let is_increment = matches!(update, Update::Increment(_) | Update::IncrementWithin { .. });
+    let bucket = query.resolve_key(&mut call).await?;
+    let update = if bucket.value_type == ValueType::Map {
+        let changes = call.json_within(VALUES_JSON_LEN_MAX).await;
+        KeyUpdate::OfMap(changes.map_err(|problem| problem.with_hint(MAP_HINT))?)
+    } else {
+        let hint = "the bucket holds no maps, so the body is exactly one operation: add, remove, increment, increment_within or expire";
+        KeyUpdate::One(call.json().await.map_err(|problem| problem.with_hint(hint))?)
+    };
     let mut key_call = begin(&call, &query)?;
-    check_retry_time(&call, &*key_call.bucket().await?)?;
+    check_retry_time(&call, &bucket)?;
+    let has_increment = update.has_increment();
+    let outcome = match update {
+        KeyUpdate::One(update) => apply(&mut key_call, update, &query).await,
+        KeyUpdate::OfMap(changes) => change_map(&mut key_call, changes, query.expiry()?).await,
+    };
+    match outcome {
+        Ok((context, version, updated)) => {
+            let mut response = acknowledged(&call, key_call.key(), &context, version).map(|_| whole(to_json(&updated)));
+            *response.status_mut() = StatusCode::OK;
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
+            Ok(response)
+        }
+        Err(problem) if has_increment && problem.is_in_doubt() => Ok(problem.without_retry()),
+        Err(problem) => Err(problem),
+    }
+}
+
+const MAP_HINT: &str =
+    r#"an update of a map is any part of {"set": {"note": "x"}, "increment": {"milk": 2}, "remove": ["eggs"]}"#;
+
+impl KeyUpdate {
+    fn has_increment(&self) -> bool {
+        match self {
+            Self::One(update) => matches!(update, Update::Increment(_) | Update::IncrementWithin { .. }),
+            Self::OfMap(changes) => changes.increment.as_ref().is_some_and(|counters| !counters.is_empty()),
+        }
+    }
+}
+
+/// The context and the version of a write, and the body of its response.
+type Outcome = (Bytes, Option<u64>, Updated);
+
+async fn apply(key_call: &mut KeyCall<'_>, update: Update, query: &KeyQuery) -> Result<Outcome, Problem> {
     let found = |context, version, found| (context, version, Updated { found: Some(found), total: None });
     let counted = |done: PutDone| (done.context, done.version, Updated { found: None, total: done.total });
     let outcome = match update {
@@ -106,21 +168,28 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
             })
         }
     };
-    match outcome.map_err(|error| problem(&key_call, error)) {
-        Ok((context, version, updated)) => {
-            let mut response = acknowledged(&call, key_call.key(), &context, version).map(|_| whole(to_json(&updated)));
-            *response.status_mut() = StatusCode::OK;
-            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
-            Ok(response)
-        }
-        Err(problem) if is_increment && problem.is_in_doubt() => Ok(without_retry(problem)),
-        Err(problem) => Err(problem),
-    }
+    outcome.map_err(|error| problem(key_call, error))
 }
 
-/// Some HTTP clients resend any request whose response has `Retry-After`.
-fn without_retry(problem: Problem) -> Response {
-    let mut response = problem.into_response();
-    response.headers_mut().remove(RETRY_AFTER);
-    response
+async fn change_map(
+    key_call: &mut KeyCall<'_>,
+    changes: MapChanges,
+    expiry: Option<Expiry>,
+) -> Result<Outcome, Problem> {
+    let removed = changes.remove.map(ElementList::into_bytes).transpose()?.unwrap_or_default();
+    let mut update =
+        MapUpdate { increments: changes.increment.into_iter().flatten().collect(), ..MapUpdate::default() };
+    for (name, value) in changes.set.into_iter().flatten() {
+        update.values.push((name, value.given()?.into_bytes()));
+    }
+    let outcome = if !update.values.is_empty() || !update.increments.is_empty() {
+        let done = key_call.update_map(removed, update, expiry).await;
+        done.map(|done| (done.context, done.version, Updated { found: Some(done.found), total: done.total }))
+    } else if !removed.is_empty() {
+        let done = key_call.remove(removed).await;
+        done.map(|done| (done.context, done.version, Updated { found: Some(done.found), total: None }))
+    } else {
+        return Err(Problem::bad_request("the update changes no field").with_hint(MAP_HINT));
+    };
+    outcome.map_err(|error| problem(key_call, error))
 }

@@ -1,54 +1,186 @@
 //! Values and keys in JSON.
 
+use std::collections::BTreeMap;
+
 use base64::display::Base64Display;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use cartwheel::map::FieldType;
 use cartwheel::message::client::{Explain, Got, Sibling};
+use cartwheel::version::Attributes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
+use serde_json::value::RawValue;
 
-use super::options::decoded;
+use super::options::{Format, decoded};
 use crate::problem::Problem;
+use crate::view::View;
+
+/// The deepest JSON that a response embeds. One deeper value would make many parsers refuse the whole response.
+const EMBEDDED_DEPTH_MAX: usize = 48;
+
+/// Any JSON, as text: its numbers keep all their digits.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+#[schemars(inline)]
+pub struct AnyJson(#[schemars(with = "serde_json::Value")] Box<RawValue>);
+
+#[derive(Deserialize)]
+struct InBase64 {
+    base64: serde_json::Value,
+    #[serde(flatten)]
+    others: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
+}
+
+/// What a key or a value in a request stands for.
+pub enum Given {
+    Text(Bytes),
+    Binary(Bytes),
+    /// The text of any JSON but a string, and an object with the member `base64`.
+    Json(Bytes),
+}
+
+impl AnyJson {
+    /// `None` unless the text is JSON that a response can embed.
+    fn parse(text: &str) -> Option<Self> {
+        let json = serde_json::from_str(text).ok()?;
+        (depth_of(text) <= EMBEDDED_DEPTH_MAX).then_some(Self(json))
+    }
+
+    /// The key attributes of a table's stored key.
+    pub fn of_key(key: &[u8], view: Option<&View>) -> Option<Self> {
+        Self::parse(&view?.key_json(key)?)
+    }
+
+    fn in_base64(&self) -> Option<InBase64> {
+        let text = self.0.get();
+        // A struct is also read from an array.
+        if text.starts_with('{') { serde_json::from_str(text).ok() } else { None }
+    }
+
+    fn is_string(&self) -> bool {
+        self.0.get().starts_with('"')
+    }
+
+    pub fn given(self) -> Result<Given, Problem> {
+        if let Some(InBase64 { base64, others }) = self.in_base64() {
+            let (serde_json::Value::String(base64), true) = (base64, others.is_empty()) else {
+                let hint = "send other JSON with that member as a string";
+                return Err(Problem::bad_request("an object with `base64` has only that string").with_hint(hint));
+            };
+            return JsonKey::Binary { base64 }.into_bytes().map(Given::Binary);
+        }
+        if !self.is_string() {
+            return Ok(Given::Json(Bytes::copy_from_slice(self.0.get().as_bytes())));
+        }
+        match serde_json::from_str::<String>(self.0.get()) {
+            Ok(text) => Ok(Given::Text(text.into())),
+            Err(error) => Err(Problem::bad_request(format!("invalid string: {error}"))),
+        }
+    }
+}
+
+impl Given {
+    pub fn into_bytes(self) -> Bytes {
+        let (Self::Text(bytes) | Self::Binary(bytes) | Self::Json(bytes)) = self;
+        bytes
+    }
+}
+
+/// The deepest nesting of valid JSON.
+fn depth_of(json: &str) -> usize {
+    let (mut depth, mut deepest, mut is_in_string) = (0_usize, 0, false);
+    let mut bytes = json.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b'[' | b'{' if !is_in_string => depth += 1,
+            b']' | b'}' if !is_in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+    }
+    deepest
+}
 
 /// The values of a key.
 #[derive(Serialize, JsonSchema)]
 pub struct Values {
-    values: Vec<JsonValue>,
+    #[schemars(with = "Vec<JsonValue>")]
+    values: Vec<StoredValue>,
     /// The context that covers these values, for the header `Cartwheel-Context`.
     context: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     explain: Option<Box<Explain>>,
 }
 
+/// A value that is decoded only when it is serialized, which a long response leaves to the encoder's thread.
+struct StoredValue {
+    sibling: Sibling,
+    view: Option<View>,
+}
+
+/// A value, in exactly one of the fields `value`, `json` and `text`.
 #[derive(Serialize, JsonSchema)]
-struct JsonValue {
-    /// The value in base64.
-    #[serde(serialize_with = "in_base64")]
-    #[schemars(with = "String")]
-    value: Bytes,
-    content_type: String,
-    metadata: Vec<(String, String)>,
+struct JsonValue<'a> {
+    /// The value in base64; with `format=json`, only a value that is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    value: Option<Base64<'a>>,
+    /// With `format=json`, a value that is JSON, the item of a table, or a Redis collection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    json: Option<AnyJson>,
+    /// With `format=json`, any other value in UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<&'a str>,
+    content_type: &'a str,
+    metadata: &'a [(String, String)],
     /// When the value expires, in milliseconds since 1970; absent if it never does.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
 }
 
-fn in_base64<S: Serializer>(value: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(&Base64Display::new(value, &BASE64_STANDARD))
+struct Base64<'a>(&'a [u8]);
+
+impl Serialize for Base64<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&Base64Display::new(self.0, &BASE64_STANDARD))
+    }
+}
+
+impl Serialize for StoredValue {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Sibling { value, attributes, expires_ms } = &self.sibling;
+        let none = Attributes::default();
+        let attributes = attributes.as_deref().unwrap_or(&none);
+        let (mut json, mut text) = (None, None);
+        if let Some(view) = &self.view {
+            text = str::from_utf8(value).ok();
+            json = view.value_json(value, Some(attributes)).as_deref().or(text).and_then(AnyJson::parse);
+        }
+        let shown = JsonValue {
+            value: (json.is_none() && text.is_none()).then_some(Base64(value)),
+            text: text.filter(|_| json.is_none()),
+            json,
+            content_type: &attributes.content_type,
+            metadata: &attributes.metadata,
+            expires_ms: *expires_ms,
+        };
+        shown.serialize(serializer)
+    }
 }
 
 impl Values {
-    pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>) -> Self {
-        let value = |Sibling { value, attributes, expires_ms }| {
-            let attributes: Box<cartwheel::version::Attributes> = Option::unwrap_or_default(attributes);
-            JsonValue { value, content_type: attributes.content_type, metadata: attributes.metadata, expires_ms }
-        };
-        Self { values: siblings.into_iter().map(value).collect(), context: BASE64_STANDARD.encode(context), explain }
+    /// Without a view, all values are in base64.
+    pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>, view: Option<&View>) -> Self {
+        let values = siblings.into_iter().map(|sibling| StoredValue { sibling, view: view.cloned() });
+        Self { values: values.collect(), context: BASE64_STANDARD.encode(context), explain }
     }
 
     /// The bytes of all siblings, before base64.
     pub fn values_len(&self) -> usize {
-        self.values.iter().map(|sibling| sibling.value.len()).sum()
+        self.values.iter().map(|value| value.sibling.value.len()).sum()
     }
 }
 
@@ -56,6 +188,9 @@ impl Values {
 #[derive(Serialize, JsonSchema)]
 pub struct VersionedValues {
     key: JsonKey,
+    /// With `format=json`, the key attributes of a table's item.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attributes: Option<AnyJson>,
     #[serde(flatten)]
     values: Values,
     /// In a linearizable bucket, the version as decimal text; "0" without a value.
@@ -64,9 +199,10 @@ pub struct VersionedValues {
 }
 
 impl VersionedValues {
-    pub fn new(key: &[u8], got: Got) -> Self {
+    pub fn new(key: &[u8], got: Got, view: Option<&View>) -> Self {
         let version = got.version.map(|version| version.to_string());
-        Self { key: JsonKey::new(key), values: Values::new(got.values, &got.context, None), version }
+        let values = Values::new(got.values, &got.context, None, view);
+        Self { key: JsonKey::new(key), attributes: AnyJson::of_key(key, view), values, version }
     }
 
     pub fn values_len(&self) -> usize {
@@ -96,6 +232,57 @@ impl Elements {
     }
 }
 
+/// The fields of a map.
+#[derive(Default, Serialize)]
+pub struct Fields {
+    values: BTreeMap<String, FieldValue>,
+    counters: BTreeMap<String, AnyJson>,
+    /// When the fields that expire do so, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    expires_ms: BTreeMap<String, u64>,
+    context: String,
+}
+
+/// The value of a field, in a form that an update takes for the same bytes.
+struct FieldValue(Bytes, Format);
+
+impl Serialize for FieldValue {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.1 == Format::Json
+            && let Some(json) = str::from_utf8(&self.0).ok().and_then(AnyJson::parse)
+            && !json.is_string()
+            && json.in_base64().is_none()
+        {
+            return json.serialize(serializer);
+        }
+        JsonKey::new(&self.0).serialize(serializer)
+    }
+}
+
+impl Fields {
+    pub fn new(fields: &[Sibling], context: &[u8], format: Format) -> Self {
+        let mut map = Self { context: BASE64_STANDARD.encode(context), ..Self::default() };
+        for Sibling { value, attributes, expires_ms } in fields {
+            let Some((field_type, name)) = attributes.as_deref().and_then(FieldType::of) else {
+                continue;
+            };
+            if field_type == FieldType::Value {
+                map.values.insert(name.to_owned(), FieldValue(value.clone(), format));
+            } else if let Some(total) = str::from_utf8(value).ok().and_then(AnyJson::parse) {
+                map.counters.insert(name.to_owned(), total);
+            }
+            if let Some(expires_ms) = expires_ms {
+                map.expires_ms.insert(name.to_owned(), *expires_ms);
+            }
+        }
+        map
+    }
+
+    pub fn values_len(&self) -> usize {
+        self.values.values().map(|value| value.0.len()).sum()
+    }
+}
+
 /// A key, a value or an element of a set: as text, or in base64 if it is not UTF-8.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a string, or an object with the field `base64`")]
@@ -115,5 +302,43 @@ impl JsonKey {
     pub fn new(key: &[u8]) -> Self {
         std::str::from_utf8(key)
             .map_or_else(|_| Self::Binary { base64: BASE64_STANDARD.encode(key) }, |text| Self::Text(text.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(value: &[u8], view: Option<View>) -> String {
+        let sibling = Sibling { value: Bytes::copy_from_slice(value), attributes: None, expires_ms: None };
+        serde_json::to_string(&StoredValue { sibling, view })
+            .unwrap()
+            .replace(r#","content_type":"","metadata":[]"#, "")
+    }
+
+    #[test]
+    fn a_value_is_json_or_else_text_or_else_base64() {
+        let as_json = |value: &[u8]| shown(value, Some(View::default()));
+        assert_eq!(as_json(b"[0.10000000000000000000001]"), r#"{"json":[0.10000000000000000000001]}"#);
+        assert_eq!(as_json(b"null"), r#"{"json":null}"#);
+        assert_eq!(as_json(b"1,\"json\":2"), r#"{"text":"1,\"json\":2"}"#);
+        assert_eq!(as_json(b""), r#"{"text":""}"#);
+        assert_eq!(as_json(b"\xff"), r#"{"value":"/w=="}"#);
+        assert_eq!(shown(b"1", None), r#"{"value":"MQ=="}"#);
+    }
+
+    #[test]
+    fn json_that_is_too_deep_for_a_client_is_text() {
+        let nested = |depth: usize| format!(r#"{}"\"[["{}"#, "[".repeat(depth), "]".repeat(depth));
+        assert!(shown(nested(EMBEDDED_DEPTH_MAX).as_bytes(), Some(View::default())).starts_with(r#"{"json""#));
+        assert!(shown(nested(EMBEDDED_DEPTH_MAX + 1).as_bytes(), Some(View::default())).starts_with(r#"{"text""#));
+    }
+
+    #[test]
+    fn a_field_that_is_read_as_json_is_set_to_the_same_bytes() {
+        for value in [&b"x"[..], b"12", br#""x""#, br#"["AA=="]"#, br#"{"base64":"AA=="}"#, br#"{"a": 1}"#, b"\xff"] {
+            let read = serde_json::to_string(&FieldValue(Bytes::from_static(value), Format::Json)).unwrap();
+            assert_eq!(serde_json::from_str::<AnyJson>(&read).unwrap().given().unwrap().into_bytes(), value);
+        }
     }
 }

@@ -17,6 +17,7 @@ use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, BINARY, Content, Route};
+use crate::view::View;
 
 pub fn routes() -> Vec<Route> {
     let write = |method, summary, action| {
@@ -57,20 +58,25 @@ pub fn routes() -> Vec<Route> {
 
 async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
     let query: KeyQuery = call.query()?;
+    let bucket = query.resolve_key(&mut call).await?;
     let body = call.body.take();
     let mut key_call = begin(&call, &query)?;
-    let (condition, context) = condition_and_context(&call, &mut key_call).await?;
-    if query.replace && has_context(&call) {
+    let (condition, context) = condition_and_context(&call, &mut key_call, query.if_absent).await?;
+    if query.replace && (query.if_absent || has_context(&call)) {
         return Err(Problem::bad_request("`replace` has no context and no condition: leave out one of them"));
     }
-    check_time(&call, &*key_call.bucket().await?, condition.as_ref())?;
+    check_time(&call, &bucket, condition.as_ref())?;
     let attributes =
         |content_type: &str| Box::new(Attributes { content_type: content_type.to_owned(), metadata: Vec::new() });
     let attributes = call.header("content-type")?.map(attributes);
-    let value = match body {
+    let mut value = match body {
         Some(mut body) => crate::body::read(call.caller.account(), &mut body, VALUE_LEN_CEILING as usize).await?,
         None => Bytes::new(),
     };
+    if bucket.table.is_some() {
+        let (_, item) = View::of(&bucket).stored_item(Some(&call.key), &value)?;
+        value = crate::body::hold(call.caller.account(), item)?;
+    }
     let done = if query.replace {
         key_call.replace(value, attributes, query.expiry()?).await
     } else {
@@ -80,10 +86,11 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
     Ok(acknowledged(&call, key_call.key(), &done.context, done.version))
 }
 
-async fn delete(call: Call<'_>) -> Result<Response, Problem> {
-    let mut key_call = begin(&call, &call.query()?)?;
-    let (condition, context) = condition_and_context(&call, &mut key_call).await?;
-    let bucket = key_call.bucket().await?;
+async fn delete(mut call: Call<'_>) -> Result<Response, Problem> {
+    let query: KeyQuery = call.query()?;
+    let bucket = query.resolve_key(&mut call).await?;
+    let mut key_call = begin(&call, &query)?;
+    let (condition, context) = condition_and_context(&call, &mut key_call, false).await?;
     check_time(&call, &bucket, condition.as_ref())?;
     // An empty context, as a read of a missing key returns it, must not delete a later value.
     let deleted = if has_context(&call) || bucket.conflict == ConflictRule::Lww {
@@ -194,9 +201,10 @@ pub fn described(route: Route) -> Route {
 pub async fn condition_and_context(
     call: &Call<'_>,
     key_call: &mut KeyCall<'_>,
+    if_absent: bool,
 ) -> Result<(Option<Condition>, Bytes), Problem> {
     let given = GivenContext::of(call)?;
-    let (condition, given) = match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?) {
+    let (condition, given) = match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?.or(if_absent.then_some("*"))) {
         (None, None) => (None, given),
         (None, Some("*")) if call.head.method == Method::PUT => (Some(Condition::Absent), given),
         (Some("*"), None) if call.header(CONTEXT)?.is_none() && call.header(IDEMPOTENCY_KEY)?.is_some() => {
@@ -224,7 +232,9 @@ pub async fn condition_and_context(
             None => (Some(Condition::Unchanged), context_in(tag, &given)?),
         },
         _ => {
-            return Err(Problem::bad_request("If-None-Match must be `*`, on a PUT without If-Match"));
+            return Err(Problem::bad_request(
+                "If-None-Match must be `*`; it and `if_absent` are for a PUT without If-Match",
+            ));
         }
     };
     match given {

@@ -83,8 +83,11 @@ pub fn type_of(value: Option<&Sibling>) -> &'static str {
 
 impl Type {
     fn of(value: &Sibling) -> Self {
-        match value.attributes.as_ref().and_then(|attributes| attributes.content_type.strip_prefix(CONTENT_TYPE_PREFIX))
-        {
+        Self::of_attributes(value.attributes.as_deref())
+    }
+
+    pub(crate) fn of_attributes(attributes: Option<&Attributes>) -> Self {
+        match attributes.and_then(|attributes| attributes.content_type.strip_prefix(CONTENT_TYPE_PREFIX)) {
             Some("hash") => Self::Hash,
             Some("set") => Self::Set,
             Some("list") => Self::List,

@@ -6,6 +6,7 @@
 
 mod arguments;
 mod batch;
+mod collection;
 mod combinations;
 mod commit_queues;
 mod elements;
@@ -41,6 +42,7 @@ mod watched;
 
 pub use arguments::{ScanOptions, integer, is, printable};
 pub use batch::{AtomicityRules, Batch, Placement};
+pub use collection::Collection;
 pub use commit_queues::{CommitQueues, QueueId, Scope};
 pub use glob::Glob;
 pub use group::{BatchCall, Group, GroupOutcome, GroupReplies, SHARED_LEN};

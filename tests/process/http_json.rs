@@ -1,0 +1,130 @@
+//! JSON in the HTTP API: values, maps, and the words of the command line.
+
+use cartwheel_client::{Connect, TcpConnect};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+use crate::cluster::Cluster;
+use crate::http::{Reply, address_of, send};
+
+/// The HTTP address of a node.
+struct Api(String);
+
+impl Api {
+    async fn with_bucket(cluster: &Cluster, policy: &str) -> Self {
+        let api = Self(address_of(&cluster.endpoint(1)));
+        api.ok("POST /api/v1/buckets", policy).await;
+        api
+    }
+
+    async fn send(&self, line: &str, body: &str) -> Reply {
+        send(&TcpConnect, &self.0, line, &["Content-Type: application/json"], body.as_bytes()).await
+    }
+
+    async fn ok(&self, line: &str, body: &str) -> Value {
+        let reply = self.send(line, body).await;
+        assert!(reply.status < 400, "{line}: {}", reply.json());
+        if reply.body.is_empty() { Value::Null } else { reply.json() }
+    }
+
+    async fn refused(&self, line: &str, body: &str, cause: &str) {
+        let reply = self.send(line, body).await;
+        assert_eq!(reply.problem(), "400 BadRequest", "{line}");
+        assert!(reply.json()["detail"].as_str().unwrap().contains(cause), "{line}: {}", reply.json());
+    }
+
+    /// The data of the first server-sent message with an event.
+    async fn first_events(&self, path: &str) -> Value {
+        let mut streams = TcpConnect.connect(&self.0).await.unwrap();
+        streams.write.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+        let mut lines = BufReader::new(streams.read).lines();
+        for _ in 0..100 {
+            if let Some(data) = lines.next_line().await.unwrap().unwrap().strip_prefix("data: ") {
+                let mut batch: Value = serde_json::from_str(data).unwrap();
+                if batch["events"] != json!([]) {
+                    return batch["events"].take();
+                }
+            }
+        }
+        panic!("{path} has no event");
+    }
+}
+
+#[tokio::test]
+async fn json_goes_in_and_comes_out_as_json() {
+    let cluster = Cluster::start().await;
+    let api = Api::with_bucket(&cluster, r#"{"name":"o","linearizable":true,"partitioned":true,"feed":true}"#).await;
+    let put = "PUT /v1/buckets/o/keys/ada/1?if-absent=true";
+    api.ok(put, "{\r\n\"lines\": 2\n}").await;
+    assert_eq!(api.send(put, "2").await.problem(), "412 ConditionFailed");
+    api.refused(&format!("{put}&replace=true"), "2", "replace").await;
+
+    let exact = "[12345678901234567890123456789.012345678]";
+    let item = |fields: &str| format!(r#"{{"items":[{{"bucket":"o","key":"ada/2",{fields}}}]}}"#);
+    let (transact, create) = ("POST /v1/transactions", item(&format!(r#""put":{exact},"if_absent":true"#)));
+    api.ok(transact, &create).await;
+    assert_eq!(api.send(transact, &create).await.problem(), "409 TransactionFailed");
+    api.ok(transact, &item(&format!(r#""if-value":{exact}"#))).await;
+    api.refused(transact, &item(r#""if_absent":true,"if_exists":true"#), "contradict").await;
+    api.refused(transact, &item(r#""unless":1"#), "`if_absent`").await;
+    api.refused("POST /api/v1/cluster/commit", r#"{"forced":true}"#, "`force`").await;
+
+    let query = api.send("GET /v1/buckets/o/partitions/ada?format=json", "").await;
+    let stored = format!(r#"{{"json":{exact},"content_type":"application/json""#);
+    assert!(String::from_utf8_lossy(&query.body).contains(&stored), "{}", query.json());
+    assert!(api.ok("GET /v1/buckets/o/partitions/ada", "").await["items"][0]["values"][0]["value"].is_string());
+    let keys = r#"{"keys":[{"bucket":"o","key":"ada/1"}]}"#;
+    for values in [
+        &api.ok("POST /v1/snapshots?format=json", keys).await["items"][0],
+        &api.ok("GET /api/v1/buckets/o/keys/ada/1?format=json", "").await,
+        &api.first_events("/v1/buckets/o/events?format=json&key=ada/1").await[0],
+    ] {
+        assert_eq!(values["values"][0]["json"], json!({ "lines": 2 }), "{values}");
+    }
+}
+
+#[tokio::test]
+async fn an_update_of_a_bucket_takes_the_words_of_the_command_line() {
+    let cluster = Cluster::start().await;
+    let api = Api::with_bucket(&cluster, r#"{"name":"b","feed-retention":"1m"}"#).await;
+    let update = "POST /api/v1/buckets/b/update";
+    for (words, retention_ms) in
+        [(r#"{"feed":true}"#, 60_000), (r#"{"feed":false}"#, 0), (r#"{"feed":true,"ttl":"1s","w":"all"}"#, 86_400_000)]
+    {
+        api.ok(update, words).await;
+        let buckets = api.ok("GET /api/v1/buckets", "").await;
+        let listed = buckets.as_array().unwrap().iter().find(|listed| listed["bucket"]["name"] == "b").unwrap();
+        assert_eq!(
+            (&listed["kind"], &listed["bucket"]["feed_retention_ms"]),
+            (&json!("siblings"), &json!(retention_ms))
+        );
+    }
+    api.refused(update, r#"{"linearizable":true}"#, "is fixed").await;
+    api.refused(update, r#"{"delay":"2d"}"#, "`ttl_delay`").await;
+}
+
+#[tokio::test]
+async fn a_map_is_changed_and_read_by_its_fields() {
+    let cluster = Cluster::start().await;
+    let api = Api::with_bucket(&cluster, r#"{"name":"carts","type":"map"}"#).await;
+    let [get, post] = ["GET", "POST"].map(|method| format!("{method} /v1/buckets/carts/keys/ada"));
+    let first = r#"{"set":{"note":"x","raw":{"base64":"/w=="},"to":{"zip":1}},"increment":{"eggs":6,"tea":1}}"#;
+    assert_eq!(api.ok(&post, first).await, json!({ "found": 0 }));
+    let second = r#"{"increment":{"milk":2},"remove":["eggs","jam"]}"#;
+    assert_eq!(api.ok(&post, second).await, json!({ "found": 1, "total": 2 }));
+    assert_eq!(api.ok(&post, r#"{"remove":"tea"}"#).await, json!({ "found": 1 }));
+
+    let map = api.ok(&get, "").await;
+    assert_eq!(map["values"], json!({ "note": "x", "raw": { "base64": "/w==" }, "to": r#"{"zip":1}"# }));
+    assert_eq!(map["counters"], json!({ "milk": 2 }));
+    let field = api.ok(&format!("{get}?element=to&format=json"), "").await;
+    assert_eq!((&field["values"], &field["counters"]), (&json!({ "to": { "zip": 1 } }), &json!({})));
+    assert_eq!(api.send(&format!("{get}?element=eggs"), "").await.status, 404);
+    api.refused(&post, "{}", "no field").await;
+    api.refused(&post, r#"{"add":"x"}"#, "`set`").await;
+    let keyed = ["Content-Type: application/json", "Idempotency-Key: one"];
+    assert_eq!(send(&TcpConnect, &api.0, &post, &keyed, second.as_bytes()).await.status, 400);
+
+    api.ok("DELETE /v1/buckets/carts/keys/ada", "").await;
+    assert_eq!(api.send(&get, "").await.status, 404);
+}
