@@ -15,6 +15,7 @@ const _: () = assert!(
 mod arguments;
 mod backup;
 mod bench;
+mod bucket_view;
 mod certificates;
 mod commands;
 mod confirmation;

@@ -107,16 +107,6 @@ pub fn readable(bytes: &[u8]) -> String {
     }
 }
 
-/// A key and its values, separated by tabs.
-pub fn entry(key: &[u8], object: &cartwheel_client::Object) -> String {
-    let mut line = readable(key);
-    for value in &object.values {
-        line.push('\t');
-        line += &readable(&value.bytes);
-    }
-    line
-}
-
 /// Clears a terminal for the next table of a repeated report.
 pub fn clear(format: Option<Format>) -> io::Result<()> {
     if format != Some(Format::Json) && io::IsTerminal::is_terminal(&io::stdout()) {

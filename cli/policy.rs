@@ -14,12 +14,13 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 23] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 24] {
     let keyspace = match policy.keyspace {
         None => "that of n".to_owned(),
         Some(Keyspace::OWN) => "own".to_owned(),
         Some(keyspace) => keyspace.to_string(),
     };
+    let ttl_delay_ms = policy.table.as_ref().map_or(0, |schema| schema.ttl_delay_ms);
     [
         ("n", policy.n.to_string()),
         ("keyspace", keyspace),
@@ -35,6 +36,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 23] {
         ("value_len_max", policy.value_len_max.to_string()),
         ("siblings_max", policy.siblings_limit().to_string()),
         ("ttl", Ttl(policy.ttl_ms).to_string()),
+        ("ttl_delay", if ttl_delay_ms > 0 { Ttl(ttl_delay_ms).to_string() } else { "none".to_owned() }),
         ("ordered", policy.ordered.to_string()),
         ("partitioned", policy.partitioned.to_string()),
         ("type", policy.value_type.to_string()),

@@ -177,6 +177,10 @@ impl UpdateOptions {
         with_numbers!(request, self, numbers, w, pw, dw)
     }
 
+    pub fn update_map(&self, request: cartwheel_client::MapUpdate) -> cartwheel_client::MapUpdate {
+        with_numbers!(request, self, numbers, w, pw, dw)
+    }
+
     pub fn expire(&self, request: Expire) -> Expire {
         with_numbers!(request, self, numbers, w, pw, dw)
     }

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use base64::DecodeError;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use cartwheel_client::{Context, Object};
+use cartwheel_client::Context;
 use serde::{Serialize, Serializer};
 
 /// A context from the command line, in base64.
@@ -65,22 +65,6 @@ impl Serialize for JsonKey<'_> {
             Ok(text) => out.serialize_str(text),
             Err(_) => serde_json::json!({ "base64": base64(self.0) }).serialize(out),
         }
-    }
-}
-
-/// A key with its values in base64, in JSON.
-#[derive(Serialize)]
-pub struct JsonEntry<'a> {
-    key: JsonKey<'a>,
-    values: Vec<String>,
-    #[serde(flatten)]
-    tokens: Tokens,
-}
-
-impl<'a> JsonEntry<'a> {
-    pub fn new(key: &'a [u8], object: &Object) -> Self {
-        let values = object.values.iter().map(|value| base64(&value.bytes)).collect();
-        Self { key: JsonKey(key), values, tokens: Tokens::new(&object.context, object.version) }
     }
 }
 

@@ -1,14 +1,15 @@
-//! `cartwheel bucket create|list|update|truncate|delete`.
+//! `cartwheel bucket create|list|show|update|truncate|delete`.
 
 use bytesize::ByteSize;
-use cartwheel::bucket::{Bucket as Policy, BucketDurability, RedisAtomicity, ValueType};
+use cartwheel::bucket::{Bucket as Policy, BucketDurability, RedisAtomicity, ValueType, is_of_nodes};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
+use cartwheel::table::{IndexProjection, KeySchema};
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{BucketSize, BucketUpdate, Client, DatabaseEdit};
-use cartwheel_http::Ttl;
+use cartwheel_http::{Ttl, kind_of};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
 
@@ -33,8 +34,17 @@ enum Action {
     Create(Create),
     /// List the buckets, with the approximate keys and bytes of one copy
     ///
-    /// The column `options` has the settings that differ from the defaults; -o json has all settings.
-    List,
+    /// The column `options` has the settings that differ from the defaults; -o json has all settings, and all buckets.
+    List {
+        /// Also list the buckets that the nodes keep for themselves, whose names begin with @
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show all settings and the size of a bucket; for a DynamoDB table also its keys, indexes and time to live
+    Show {
+        /// Bucket name
+        name: String,
+    },
     /// Change the quorums, limits or time to live of a bucket; a majority of the members must be up
     Update(Update),
     /// Delete all keys of a bucket at once, and keep its policy; a background job frees the space
@@ -95,7 +105,8 @@ struct Create {
     /// Maximum length of a value, in bytes
     #[arg(long, value_name = "BYTES")]
     value_len_max: Option<u32>,
-    /// Maximum number of siblings after a put, or of elements of a set [default: 100, and 1000 for sets]
+    /// Maximum number of siblings after a put, of elements of a set, or of fields of a map [default: 100, and 1000 for sets
+    /// and maps]
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, i64::from(SIBLINGS_CEILING)))]
     siblings_max: Option<u32>,
     /// Time to live of the writes that set none, such as 90s, 30m or 7d
@@ -173,6 +184,8 @@ enum Type {
     Set,
     /// Counters that merge by themselves: see `cartwheel counter`
     Counter,
+    /// Maps of values and counters that merge by themselves: see `cartwheel map`
+    Map,
 }
 
 // The bucket of a command that deletes all its keys.
@@ -187,10 +200,18 @@ struct Doomed {
 impl Bucket {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         self.action.check()?;
-        let rows = connection::block_on(async {
+        let is_one = matches!(self.action, Action::Show { .. });
+        let hides_nodes_own = matches!(self.action, Action::List { all: false }) && format != Some(Format::Json);
+        let mut rows = connection::block_on(async {
             let client = target.connect().await?;
             self.action.perform(&client).await
         })?;
+        if let ([row], true) = (&rows[..], is_one) {
+            return Ok(output::show(format, row, details)?);
+        }
+        if hides_nodes_own {
+            rows.retain(|row| !is_of_nodes(&row.policy.name));
+        }
         // A deleted bucket leaves no row, and a table without rows would say nothing.
         if rows.is_empty() && format != Some(Format::Json) {
             return Ok(());
@@ -246,20 +267,27 @@ impl Action {
                 client.delete_bucket(&name).await?;
                 return Ok(Vec::new());
             }
-            Self::List => return list(client).await,
+            Self::List { .. } => return list(client).await,
+            Self::Show { name } => {
+                let shown = crate::policy::policy(client, &name).await?;
+                return Ok(vec![Row::new(shown, &sizes(client).await)]);
+            }
         };
         Ok(vec![Row::new(policy, &[])])
     }
 }
 
-/// Lists the buckets even if their sizes are unavailable: the policies are needed most when a node is in trouble.
 async fn list(client: &Client) -> Result<Vec<Row>, Failure> {
-    let policies = client.buckets().await?.into_iter();
-    let sizes = client.bucket_sizes().await.unwrap_or_else(|error| {
+    let (policies, sizes) = (client.buckets().await?, sizes(client).await);
+    Ok(policies.into_iter().map(|policy| Row::new(policy, &sizes)).collect())
+}
+
+/// No sizes if they are unavailable: the policies are needed most when a node is in trouble.
+async fn sizes(client: &Client) -> Vec<BucketSize> {
+    client.bucket_sizes().await.unwrap_or_else(|error| {
         output::note(&format!("the sizes are unknown: {error}"));
         Vec::new()
-    });
-    Ok(policies.map(|policy| Row::new(policy, &sizes)).collect())
+    })
 }
 
 impl Create {
@@ -363,6 +391,7 @@ impl From<Type> for ValueType {
             Type::Bytes => Self::Bytes,
             Type::Set => Self::Set,
             Type::Counter => Self::Counter,
+            Type::Map => Self::Map,
         }
     }
 }
@@ -401,6 +430,9 @@ pub struct Update {
     /// Time to live of later writes that set none, such as 30m, or `never`; stored values keep their expiry
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Ttl>,
+    /// How long the items of a DynamoDB table stay readable after their expiry, up to 366d, or `none`
+    #[arg(long, value_name = "DURATION", value_parser = ttl_delay_ms)]
+    ttl_delay: Option<u64>,
     /// Under last-writer-wins, take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     stamp_on_arrival: Option<bool>,
@@ -443,6 +475,7 @@ impl Update {
             rate_limit: self.limits.rate_limit,
             redis_database: self.redis_database,
             redis_atomicity: self.redis_atomicity.map(Into::into),
+            ttl_delay_ms: self.ttl_delay,
         }
     }
 }
@@ -466,6 +499,15 @@ fn quota(word: &str) -> Result<u64, &'static str> {
 fn rate_limit(word: &str) -> Result<u32, &'static str> {
     let limit = word.parse().ok().filter(|limit| *limit > 0);
     limit.or((word == "none").then_some(0)).ok_or("expected requests per second from 1, or `none`")
+}
+
+fn ttl_delay_ms(word: &str) -> Result<u64, &'static str> {
+    match word.parse() {
+        _ if word == "none" => Ok(0),
+        // `never` parses as zero, but would mean the opposite here.
+        Ok(Ttl(delay_ms)) if delay_ms > 0 => Ok(delay_ms),
+        _ => Err("expected a duration, such as 2d, or `none`"),
+    }
 }
 
 fn database_edit(word: &str) -> Result<DatabaseEdit, &'static str> {
@@ -497,7 +539,7 @@ impl Row {
     }
 }
 
-const HEADINGS: [&str; 8] = ["bucket", "type", "n", "r", "w", "keys", "bytes", "options"];
+const HEADINGS: [&str; 8] = ["bucket", "kind", "n", "r", "w", "keys", "bytes", "options"];
 
 pub fn as_text(rows: &[Row]) -> String {
     let mut table = output::table(&HEADINGS);
@@ -505,7 +547,7 @@ pub fn as_text(rows: &[Row]) -> String {
     for Row { policy, keys, bytes } in rows {
         table.add_row([
             policy.name.clone(),
-            if policy.table.is_some() { "table".to_owned() } else { policy.value_type.to_string() },
+            kind_of(policy).to_owned(),
             policy.n.to_string(),
             policy.r.to_string(),
             policy.w.to_string(),
@@ -517,13 +559,53 @@ pub fn as_text(rows: &[Row]) -> String {
     table.to_string()
 }
 
+/// All about one bucket, with a line for each setting.
+fn details(Row { policy, keys, bytes }: &Row) -> String {
+    let mut lines = vec![("bucket", policy.name.clone()), ("kind", kind_of(policy).to_owned())];
+    lines.extend(keys.map(|keys| ("keys", keys.to_string())));
+    lines.extend(bytes.map(|bytes| ("bytes", ByteSize(bytes).display().iec().to_string())));
+    if let Some(schema) = &policy.table {
+        let state = |is_backfilling| if is_backfilling { ", backfilling" } else { "" };
+        lines.push(("key", key_text(&schema.key)));
+        for index in &schema.indexes {
+            let projection = match &index.projection {
+                IndexProjection::All => "all attributes".to_owned(),
+                IndexProjection::KeysOnly => "the keys".to_owned(),
+                IndexProjection::Include(names) => format!("the keys and {}", names.join(", ")),
+            };
+            let text =
+                format!("{}: {}; has {projection}{}", index.name, key_text(&index.key), state(index.is_backfilling));
+            lines.push((if index.is_global { "global index" } else { "local index" }, text));
+        }
+        if let Some(ttl) = &schema.ttl {
+            lines.push(("ttl attribute", format!("{}{}", ttl.attribute, state(ttl.is_backfilling))));
+        }
+        lines.push(("protected", schema.is_protected.to_string()));
+    }
+    lines.extend(settings(policy));
+    lines.iter().map(|(name, value)| format!("{name:<17} {value}\n")).collect()
+}
+
+/// Such as `customer (string), order (number)`.
+fn key_text(key: &KeySchema) -> String {
+    let text = |own: &cartwheel::table::KeyAttribute| {
+        format!("{} ({})", own.name, format!("{:?}", own.key_type).to_lowercase())
+    };
+    Vec::from_iter(key.attributes().map(text)).join(", ")
+}
+
 /// The settings that have no column and differ from their defaults.
 fn options(policy: &Policy) -> String {
     // A table and its index entries have the same fixed settings.
     let is_of_table = policy.table.is_some() || policy.holds_indexes();
     let default = if is_of_table { Policy::of_indexes(&default_policy("")) } else { default_policy(&policy.name) };
     let pairs = settings(policy).into_iter().zip(settings(&default));
-    let own = pairs.filter(|(own, default)| own != default && !HEADINGS.contains(&own.0));
+    // The kind names the type or the conflict rule, and the type `set` changes the default of `siblings_max`.
+    let is_implied = |(name, value): &(&str, String)| {
+        let default_limit = || Policy { siblings_max: 0, ..policy.clone() }.siblings_limit().to_string();
+        HEADINGS.contains(name) || value == kind_of(policy) || *name == "siblings_max" && *value == default_limit()
+    };
+    let own = pairs.filter(|(own, default)| own != default && !is_implied(own));
     let words = own.map(|((name, value), _)| match value.as_str() {
         "true" => name.to_owned(),
         _ => format!("{name}={value}"),

@@ -7,6 +7,7 @@ use cartwheel_client::{Bucket, Context, Written};
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::BucketView;
 use crate::confirmation::Confirmation;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
@@ -25,7 +26,7 @@ use crate::tokens::{self, Tokens};
 pub struct Delete {
     /// Bucket name
     bucket: String,
-    /// Key, any bytes
+    /// Key, any bytes; in a table PARTITION_KEY/SORT_KEY, or the key attributes as a JSON object
     #[arg(required_unless_present = "prefix")]
     key: Option<OsString>,
     /// Delete only if the key has a value, and --context covers all its values; else the exit code is 3
@@ -69,7 +70,8 @@ impl Delete {
         let (name, shown) = (&self.bucket, output::readable(prefix));
         self.confirmation.ask(&format!("delete all keys of the bucket {name} that begin with {shown}"), name)?;
         let deleted = connection::block_on(async {
-            let bucket = target.connect().await?.bucket(name);
+            let client = target.connect().await?;
+            let (bucket, prefix) = (client.bucket(name), BucketView::fetch(&client, name).await?.prefix(&self.prefix)?);
             delete_keys(&bucket, bucket.scan().prefix(prefix).keys(), &self.options).await
         })?;
         let as_text = |report: &PrefixReport| format!("keys deleted: {}", report.deleted);
@@ -77,21 +79,19 @@ impl Delete {
     }
 
     async fn delete(&self, target: &Target) -> Result<Written, Failure> {
-        let bucket = target.connect().await?.bucket(&self.bucket);
-        let key = tokens::word(self.key.clone().unwrap_or_default());
+        let client = target.connect().await?;
+        let (bucket, view) = (client.bucket(&self.bucket), BucketView::fetch(&client, &self.bucket).await?);
+        let key = view.key(&self.key.clone().unwrap_or_default())?;
+        let not_found = || view.not_found(&self.bucket, &key, None);
         let context = match self.options.context() {
             Some(given) => given,
             None if self.expected.if_version.is_some() || self.expected.if_value.is_some() => Context::default(),
             // With only -w given, leave the read to the client library's delete.
             None if self.options.sets_only_w() && !self.if_unchanged => {
                 let written = self.options.delete(bucket.delete(&key)).send().await.map_err(Failure::Write)?;
-                return if written.found == 0 {
-                    Err(Failure::not_found(self.bucket.clone(), &key, None))
-                } else {
-                    Ok(written)
-                };
+                return if written.found == 0 { Err(not_found()) } else { Ok(written) };
             }
-            None => self.read(&bucket, &key).await?,
+            None => self.read(&bucket, &key).await?.ok_or_else(not_found)?,
         };
         let mut request = self.options.delete(bucket.delete(key).context(context));
         if self.if_unchanged {
@@ -100,12 +100,13 @@ impl Delete {
         with_expected!(request, self.expected).send().await.map_err(Failure::Write)
     }
 
-    async fn read(&self, bucket: &Bucket, key: &Bytes) -> Result<Context, Failure> {
+    /// The context for the delete; `None` if the key has no value.
+    async fn read(&self, bucket: &Bucket, key: &Bytes) -> Result<Option<Context>, Failure> {
         let object = self.options.read(bucket.get(key)).send().await?;
         if object.is_absent() {
-            return Err(Failure::not_found(self.bucket.clone(), key, None));
+            return Ok(None);
         }
         // A version means a linearizable bucket, where a context would make the delete conditional.
-        Ok(if object.version.is_some() { Context::default() } else { object.context })
+        Ok(Some(if object.version.is_some() { Context::default() } else { object.context }))
     }
 }

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use cartwheel_http::Ttl;
 use clap::Args;
 
+use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::request_options::UpdateOptions;
-use crate::tokens;
 
 /// Give the value of a key a new time to live
 ///
@@ -28,12 +28,13 @@ pub struct Expire {
 
 impl Expire {
     pub fn run(self, target: &Target) -> Result<(), Failure> {
-        let key = tokens::word(self.key);
         connection::block_on(async {
-            let bucket = target.connect().await?.bucket(&self.bucket);
+            let client = target.connect().await?;
+            let (bucket, view) = (client.bucket(&self.bucket), BucketView::fetch(&client, &self.bucket).await?);
+            let key = view.key(&self.key)?;
             let request = self.ttl.duration().map_or_else(|| bucket.persist(&key), |ttl| bucket.expire(&key, ttl));
             let was_found = self.options.expire(request).await.map_err(Failure::Write)?;
-            if was_found { Ok(()) } else { Err(Failure::not_found(self.bucket, &key, None)) }
+            if was_found { Ok(()) } else { Err(view.not_found(&self.bucket, &key, None)) }
         })
     }
 }

@@ -10,6 +10,7 @@ use cartwheel_client::Client;
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::members::{self, Reply};
@@ -26,7 +27,7 @@ use crate::tokens;
 pub struct Explain {
     /// Bucket name
     bucket: String,
-    /// Key, any bytes
+    /// Key, any bytes; in a table PARTITION_KEY/SORT_KEY, or the key attributes as a JSON object
     key: OsString,
     /// Write this value instead of reading
     #[arg(long, value_name = "VALUE")]
@@ -64,19 +65,25 @@ struct Event {
 
 impl Explain {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let key = tokens::word(self.key.clone());
-        let (account, is_absent, version) = connection::block_on(self.ask(target, &key))?;
+        let view = connection::block_on(async { BucketView::fetch(&target.connect().await?, &self.bucket).await })?;
+        let key = view.key(&self.key)?;
+        let (account, is_absent, version) = connection::block_on(self.ask(target, &view, &key))?;
         let account = account.ok_or(Failure::NotExplained)?;
         let mut report = Report { version: version.map(|version| version.to_string()), ..Report::from(*account) };
         if is_absent {
             report.tombstones = connection::block_on(ask_owners(target, &self.bucket, &key))?;
         }
         output::show(format, &report, as_text)?;
-        if is_absent { Err(Failure::not_found(self.bucket, &key, format)) } else { Ok(()) }
+        if is_absent { Err(view.not_found(&self.bucket, &key, format)) } else { Ok(()) }
     }
 
     /// Sends the request. Returns the explain events, whether a read found no value, and the version.
-    async fn ask(&self, target: &Target, key: &Bytes) -> Result<(Option<Box<Account>>, bool, Option<u64>), Failure> {
+    async fn ask(
+        &self,
+        target: &Target,
+        view: &BucketView,
+        key: &Bytes,
+    ) -> Result<(Option<Box<Account>>, bool, Option<u64>), Failure> {
         let bucket = target.connect().await?.bucket(&self.bucket);
         match &self.put {
             None => {
@@ -86,7 +93,7 @@ impl Explain {
                 Ok((object.explain, is_absent, object.version))
             }
             Some(value) => {
-                let value = tokens::word(value.clone());
+                let (_, value) = view.key_and_value(&self.key, tokens::word(value.clone()))?;
                 let request = self.options.put(bucket.put(key, value)).explain();
                 let written = request.send().await.map_err(Failure::Write)?;
                 Ok((written.explain, false, written.version))

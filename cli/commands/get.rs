@@ -4,35 +4,37 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::time::SystemTime;
 
-use cartwheel_client::{Object, Value, ValueType};
+use cartwheel_client::{Bytes, Object, Value, ValueType};
 use clap::Args;
 use serde::Serialize;
 use time::OffsetDateTime;
 
+use crate::bucket_view::{BucketView, Decoded};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::import_export::ms_of;
 use crate::output::{self, Format};
-use crate::policy::policy;
 use crate::request_options::ReadOptions;
 use crate::tokens::{self, Tokens};
 
 /// Read a key: its values and their context (vector clock)
 ///
 /// Prints the value unchanged; siblings each follow a header line. A set is printed one element per line, escaped if
-/// it is not text, and a counter as its total.
+/// it is not text, a counter as its total, and a map one field per line. The item of a table, and a Redis hash, list, set
+/// or sorted set, are printed as plain JSON.
 ///
 /// With -o json: {"values":[base64, …],
 /// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"expires_ms":[TIME or null, …],
 /// "context":TOKEN}, with a content type, metadata and an expiry in ms since 1970 for each value.
-/// A linearizable bucket adds "version":"DIGITS", which is "0" for a missing key.
+/// A linearizable bucket adds "version":"DIGITS", which is "0" for a missing key. A table adds "attributes" (of the key)
+/// and "json" (the plain item), a Redis collection "json", and a map "fields":[[TYPE,NAME], …].
 /// Pass the context to `put` or `delete` to replace or delete these
 /// values. The exit code is 1 if the key does not exist; the JSON has no values then.
 #[derive(Debug, Args)]
 pub struct Get {
     /// Bucket name
     bucket: String,
-    /// Key, any bytes
+    /// Key, any bytes; in a table PARTITION_KEY/SORT_KEY, or the key attributes as a JSON object
     key: OsString,
     #[command(flatten)]
     options: ReadOptions,
@@ -46,6 +48,8 @@ pub(super) struct Report {
     metadata: Vec<Vec<(String, String)>>,
     expires_ms: Vec<Option<u64>>,
     #[serde(flatten)]
+    decoded: Decoded,
+    #[serde(flatten)]
     tokens: Tokens,
     /// Whether no owner has replied, so that values may be missing.
     from_fallbacks: bool,
@@ -53,32 +57,27 @@ pub(super) struct Report {
 
 impl Get {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let key = tokens::word(self.key.clone());
-        let (object, value_type) = connection::block_on(self.read(target, &key, format))?;
+        let (key, object, view) = connection::block_on(self.read(target))?;
         match format {
-            Some(Format::Json) => output::json(&report(&object))?,
-            Some(Format::Table) => output::line(&as_table(&object))?,
-            None if value_type == ValueType::Bytes => print_values(&object)?,
-            None => print_lines(&object)?,
+            Some(Format::Json) => output::json(&report(&view, &key, &object))?,
+            Some(Format::Table) => output::line(&as_table(&view, &object))?,
+            None if view.value_type == ValueType::Bytes => print_values(&view, &object)?,
+            None => print_lines(&view, &object)?,
         }
-        if object.is_absent() { Err(Failure::not_found(self.bucket, &key, format)) } else { Ok(()) }
+        if object.is_absent() { Err(view.not_found(&self.bucket, &key, format)) } else { Ok(()) }
     }
 
-    /// Reads the key, and the type of its values if the output depends on the type.
-    async fn read(&self, target: &Target, key: &[u8], format: Option<Format>) -> Result<(Object, ValueType), Failure> {
+    /// Returns the stored key, its values, and the view of the bucket.
+    async fn read(&self, target: &Target) -> Result<(Bytes, Object, BucketView), Failure> {
         let client = target.connect().await?;
-        let request = client.bucket(&self.bucket).get(key);
-        let object = self.options.read(request).send().await?;
-        let value_type = if format.is_some() || object.is_absent() {
-            ValueType::default()
-        } else {
-            policy(&client, &self.bucket).await?.value_type
-        };
-        Ok((object, value_type))
+        let view = BucketView::fetch(&client, &self.bucket).await?;
+        let key = view.key(&self.key)?;
+        let object = self.options.read(client.bucket(&self.bucket).get(&key)).send().await?;
+        Ok((key, object, view))
     }
 }
 
-pub(super) fn report(object: &Object) -> Report {
+pub(super) fn report(view: &BucketView, key: &[u8], object: &Object) -> Report {
     let values = object.values.iter();
     let content_type = |value: &Value| {
         let content_type = value.attributes.content_type.clone();
@@ -90,15 +89,16 @@ pub(super) fn report(object: &Object) -> Report {
         content_types: values.clone().map(content_type).collect(),
         metadata: values.clone().map(|value| value.attributes.metadata.clone()).collect(),
         values: values.map(|value| tokens::base64(&value.bytes)).collect(),
+        decoded: view.decoded(key, &object.values),
         tokens: Tokens::new(&object.context, object.version),
     }
 }
 
-fn as_table(object: &Object) -> String {
+fn as_table(view: &BucketView, object: &Object) -> String {
     let mut table = output::table(&["value", "bytes", "content type", "expires"]);
     for value in &object.values {
         table.add_row([
-            output::readable(&value.bytes),
+            view.value_text(value),
             value.bytes.len().to_string(),
             value.attributes.content_type.clone(),
             value.expires.map(as_text).unwrap_or_default(),
@@ -114,14 +114,25 @@ fn as_text(time: SystemTime) -> String {
     }
 }
 
-/// Prints the elements of a set, or the total of a counter.
-fn print_lines(object: &Object) -> io::Result<()> {
-    let lines = object.values.iter().map(|value| output::readable(&value.bytes) + "\n");
-    output::raw(lines.collect::<String>().as_bytes())
+/// Prints the elements of a set, the total of a counter, or the fields of a map.
+fn print_lines(view: &BucketView, object: &Object) -> io::Result<()> {
+    let mut lines = String::new();
+    for value in &object.values {
+        if let Some((_, name)) = view.field(value) {
+            lines += &(output::readable(name.as_bytes()) + "\t");
+        }
+        lines += &(output::readable(&value.bytes) + "\n");
+    }
+    output::raw(lines.as_bytes())
 }
 
 /// Prints one value unchanged, or each sibling after a header with its length.
-fn print_values(object: &Object) -> Result<(), Failure> {
+fn print_values(view: &BucketView, object: &Object) -> Result<(), Failure> {
+    if let [value] = &object.values[..]
+        && let Some(json) = view.json(value)
+    {
+        return Ok(output::line(&json)?);
+    }
     let count = object.values.len();
     for (index, value) in object.values.iter().enumerate() {
         if count > 1 {

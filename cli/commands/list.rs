@@ -4,10 +4,11 @@ use std::ffi::OsString;
 
 use bytes::Bytes;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel_client::{Bucket, Error, Object, Scan, ScanPage};
+use cartwheel_client::{Bucket, Error, Scan, ScanPage, Value};
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::{BucketView, Decoded};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
@@ -20,9 +21,10 @@ const ENTRIES_MAX: u32 = 100;
 
 /// List the keys of a bucket: in byte order if it is ordered, else in the order of their hashes
 ///
-/// Prints one key per line, escaped if it is not text. With -o json: {"keys":[…],"next":TOKEN or null,
+/// Prints one key per line, escaped if it is not text; for a table, the key attributes as JSON, which `get` takes. With -o json: {"keys":[…],"next":TOKEN or null,
 /// "incomplete":[partitions]}, where a key that is not text is {"base64":…}; --delimiter adds "prefixes":[…], and
-/// --values adds "values":[[base64, …], …], a list for each key.
+/// --values adds "values":[[base64, …], …], a list for each key. A table, a Redis collection or a map adds "decoded":[…],
+/// with the fields that `get` adds for each key.
 #[derive(Debug, Args)]
 pub struct List {
     /// Bucket name
@@ -61,7 +63,7 @@ struct Range {
 }
 
 /// A key with its values, if they were read.
-type Entry = (Bytes, Vec<Bytes>);
+type Entry = (Bytes, Vec<Value>);
 
 /// Result of the pages so far. Keys and prefixes are kept only for JSON.
 #[derive(Default)]
@@ -78,6 +80,8 @@ struct Report<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<Vec<Vec<String>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    decoded: Option<Vec<Decoded>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     prefixes: Option<Vec<JsonKey<'a>>>,
     next: Option<String>,
     incomplete: &'a [u16],
@@ -89,8 +93,9 @@ impl List {
             let client = target.connect().await?;
             let policy = policy(&client, &self.bucket).await?;
             let in_order = policy.ordered || self.range != Range::default();
-            let listing = self.list(&client.bucket(&self.bucket), in_order, format).await?;
-            self.show(&listing, format)?;
+            let view = BucketView::of(&policy);
+            let listing = self.list((&client.bucket(&self.bucket), &view), in_order, format).await?;
+            self.show(&view, &listing, format)?;
             let partitions = listing.incomplete;
             if partitions.is_empty() {
                 return Ok(());
@@ -101,7 +106,12 @@ impl List {
     }
 
     /// Fetches all pages. Lines are printed page by page, since there may be millions.
-    async fn list(&self, bucket: &Bucket, in_order: bool, format: Option<Format>) -> Result<Listing, Failure> {
+    async fn list(
+        &self,
+        (bucket, view): (&Bucket, &BucketView),
+        in_order: bool,
+        format: Option<Format>,
+    ) -> Result<Listing, Failure> {
         let mut listing = Listing::default();
         let mut cursor = self.cursor.clone().unwrap_or_default();
         let mut left = self.limit.unwrap_or(u64::MAX);
@@ -109,7 +119,7 @@ impl List {
         loop {
             let limit = u32::try_from(left).unwrap_or(u32::MAX).min(most);
             let page = if in_order {
-                self.range.scan(bucket).cursor(cursor).limit(limit).page().await?
+                self.range.scan(bucket, view)?.cursor(cursor).limit(limit).page().await?
             } else {
                 unordered_page(bucket, cursor, limit).await?
             };
@@ -120,7 +130,7 @@ impl List {
                 listing.entries.extend(entries);
                 listing.prefixes.extend(page.prefixes);
             } else {
-                output::raw(lines(entries, page.prefixes, self.range.reverse).as_bytes())?;
+                output::raw(lines(view, entries, page.prefixes, self.range.reverse).as_bytes())?;
             }
             listing.next = page.next;
             match &listing.next {
@@ -135,17 +145,19 @@ impl List {
         if !self.values {
             return Ok(keys.into_iter().map(|key| (key, Vec::new())).collect());
         }
-        let values = |object: Object| object.values.into_iter().map(|value| value.bytes).collect::<Vec<_>>();
         let entries = bucket.get_batch(keys).entries().await?.into_iter();
-        Ok(entries.map(|(key, object)| (key, values(object))).collect())
+        Ok(entries.map(|(key, object)| (key, object.values)).collect())
     }
 
-    fn show(&self, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
+    fn show(&self, view: &BucketView, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
         let next = listing.next.as_deref().map(tokens::base64);
         if format == Some(Format::Json) {
-            let encoded = |(_, values): &Entry| values.iter().map(|value| tokens::base64(value)).collect::<Vec<_>>();
+            let encoded =
+                |(_, values): &Entry| values.iter().map(|value| tokens::base64(&value.bytes)).collect::<Vec<_>>();
             let prefixes = listing.prefixes.iter().map(|prefix| JsonKey(prefix));
+            let decoded = Vec::from_iter(listing.entries.iter().map(|(key, values)| view.decoded(key, values)));
             output::json(&Report {
+                decoded: Some(decoded).filter(|decoded| !decoded.iter().all(Decoded::is_empty)),
                 keys: listing.entries.iter().map(|(key, _)| JsonKey(key)).collect(),
                 values: self.values.then(|| listing.entries.iter().map(encoded).collect()),
                 prefixes: self.range.delimiter.is_some().then(|| prefixes.collect()),
@@ -160,11 +172,11 @@ impl List {
 }
 
 impl Range {
-    fn scan(&self, bucket: &Bucket) -> Scan {
-        let bytes = |word: &Option<OsString>| tokens::word(word.clone().unwrap_or_default());
-        let scan = bucket.scan().prefix(bytes(&self.prefix)).delimiter(bytes(&self.delimiter));
-        let scan = scan.start(bytes(&self.start)).end(bytes(&self.end));
-        if self.reverse { scan.reverse() } else { scan }
+    fn scan(&self, bucket: &Bucket, view: &BucketView) -> Result<Scan, Failure> {
+        let delimiter = tokens::word(self.delimiter.clone().unwrap_or_default());
+        let scan = bucket.scan().prefix(view.prefix(&self.prefix)?).delimiter(delimiter);
+        let scan = scan.start(view.prefix(&self.start)?).end(view.prefix(&self.end)?);
+        Ok(if self.reverse { scan.reverse() } else { scan })
     }
 }
 
@@ -183,18 +195,15 @@ async fn unordered_page(bucket: &Bucket, cursor: Bytes, limit: u32) -> Result<Sc
 }
 
 /// The lines of a page, with its common prefixes in their places among the keys.
-fn lines(mut entries: Vec<Entry>, prefixes: Vec<Bytes>, reverse: bool) -> String {
+fn lines(view: &BucketView, mut entries: Vec<Entry>, prefixes: Vec<Bytes>, reverse: bool) -> String {
     if !prefixes.is_empty() {
         entries.extend(prefixes.into_iter().map(|prefix| (prefix, Vec::new())));
-        entries.sort();
+        entries.sort_by(|one, other| one.0.cmp(&other.0));
         if reverse {
             entries.reverse();
         }
     }
-    let line = |(key, values): &Entry| {
-        std::iter::once(key).chain(values).map(|cell| output::readable(cell)).collect::<Vec<_>>().join("\t") + "\n"
-    };
-    entries.iter().map(line).collect()
+    entries.iter().map(|(key, values)| view.line(key, values) + "\n").collect()
 }
 
 #[cfg(test)]
@@ -212,7 +221,8 @@ mod tests {
 
     #[test]
     fn common_prefixes_are_printed_in_order_among_the_keys() {
-        let entries: Vec<Entry> = vec![("c".into(), vec!["x\ty".into()]), ("a".into(), Vec::new())];
-        assert_eq!(lines(entries, vec!["b/".into()], true), "c\tx\\ty\nb/\na\n");
+        let value = cartwheel_client::Sibling { value: "x\ty".into(), attributes: None, expires_ms: None };
+        let entries: Vec<Entry> = vec![("c".into(), vec![value.into()]), ("a".into(), Vec::new())];
+        assert_eq!(lines(&BucketView::default(), entries, vec!["b/".into()], true), "c\tx\\ty\nb/\na\n");
     }
 }

@@ -1,5 +1,6 @@
 //! Commands, one per file: arguments, execution, output.
 
+mod ask;
 mod backup;
 mod bench;
 mod bucket;
@@ -19,9 +20,11 @@ mod get;
 mod health;
 mod hints;
 mod import;
+mod index;
 mod jobs;
 mod list;
 mod lock;
+mod map;
 mod put;
 mod query;
 mod rebuilds;
@@ -60,8 +63,10 @@ pub enum Command {
     Transact(OnCluster<transact::Transact>),
     Set(OnCluster<set::Set>),
     Counter(OnCluster<counter::Counter>),
+    Map(OnCluster<map::Map>),
     Lock(OnCluster<lock::Lock>),
     Watch(OnCluster<watch::Watch>),
+    Ask(OnCluster<ask::Ask>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
     Redis(OnCluster<redis::Redis>),
@@ -77,6 +82,7 @@ pub enum Command {
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
     Repair(OnCluster<repair::Repair>),
+    Index(OnCluster<index::Index>),
     Erase(OnCluster<erase::Erase>),
     Ring(OnCluster<ring::Ring>),
     Cluster(OnCluster<cluster::Cluster>),
@@ -102,8 +108,10 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Transact(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Map(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Lock(on) => on.command.run(&on.target, format),
         Command::Watch(on) => on.command.run(&on.target, format),
+        Command::Ask(on) => on.command.run(&on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Redis(on) => on.command.run(&on.target, format),
@@ -118,6 +126,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Slow(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),
+        Command::Index(on) => on.command.run(&on.target, format),
         Command::Erase(on) => on.command.run(&on.target, format),
         Command::Repair(on) => on.command.run(&on.target, format),
         Command::Ring(on) => on.command.run(&on.target, format),

@@ -10,6 +10,7 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel_client::Written;
 use clap::Args;
 
+use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
@@ -21,13 +22,14 @@ use crate::tokens::{self, Tokens};
 ///
 /// Without --replace or --context (the vector clock from `get`), existing values are kept as siblings, so that no write
 /// is lost; in a bucket with `conflict` lww or linearizable they are replaced.
+/// The value of a table's item is plain JSON or DynamoDB JSON; a whole item may also take the place of the key.
 /// With -o json: {"context":TOKEN}, a context that covers the new value
 /// and the replaced values, and in a linearizable bucket "version":"DIGITS".
 #[derive(Debug, Args)]
 pub struct Put {
     /// Bucket name
     bucket: String,
-    /// Key, any bytes
+    /// Key, any bytes; in a table PARTITION_KEY/SORT_KEY, or the key attributes as a JSON object
     key: OsString,
     /// Value; if omitted, it is read from --file or standard input
     #[arg(allow_negative_numbers = true)]
@@ -60,7 +62,9 @@ pub struct Put {
 
 impl Put {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let value = self.value()?;
+        // An item in place of the key needs no value, and only the bucket's policy tells whether it is an item.
+        let may_be_item = self.value.is_none() && self.file.is_none() && self.key.as_encoded_bytes().starts_with(b"{");
+        let value = if may_be_item { None } else { Some(self.value()?) };
         let written = connection::block_on(self.write(target, value))?;
         if format.is_some() {
             output::show(format, &Tokens::new(&written.context, written.version), Tokens::as_text)?;
@@ -68,9 +72,14 @@ impl Put {
         Ok(())
     }
 
-    async fn write(&self, target: &Target, value: Bytes) -> Result<Written, Failure> {
+    async fn write(&self, target: &Target, value: Option<Bytes>) -> Result<Written, Failure> {
         let client = target.connect().await?;
-        let key = tokens::word(self.key.clone());
+        let view = BucketView::fetch(&client, &self.bucket).await?;
+        let (key, value) = match (value, view.whole_item(&self.key)) {
+            (None, Some(item)) => item,
+            (None, None) => view.key_and_value(&self.key, self.value()?)?,
+            (Some(value), _) => view.key_and_value(&self.key, value)?,
+        };
         let (bucket, content_type) = (client.bucket(&self.bucket), self.content_type.clone().unwrap_or_default());
         if self.replace {
             let request = bucket.replace(key, value).content_type(content_type);

@@ -8,22 +8,24 @@ use cartwheel_client::QueryItem;
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::{BucketView, JsonEntry};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
-use crate::tokens::{self, JsonEntry};
+use crate::tokens;
 use crate::whole_number;
 
 /// Read the keys of one partition key with their values, in the byte order of their sort keys
 ///
-/// The bucket must have been created with --partitioned: each of its keys is a partition key, '/' and a sort key. Prints
-/// one key per line with its values, separated by tabs and escaped if they are not text. With -o json:
+/// The bucket must be a DynamoDB table, or have been created with --partitioned: each of its keys is a partition key, '/'
+/// and a sort key. Prints one key per line with its values, separated by tabs and escaped if they are not text; for a
+/// table, one item per line as plain JSON. With -o json:
 /// {"items":[{"key":…,"values":[base64, …],"context":…,"version":…}, …],"next":TOKEN or null}.
 #[derive(Debug, Args)]
 pub struct Query {
     /// Bucket name
     bucket: String,
-    /// The part of the keys before their first '/'
+    /// The part of the keys before their first '/'; in a table, the value of the partition key
     partition_key: OsString,
     /// Read only the sort keys with this prefix
     #[arg(long, value_name = "TEXT")]
@@ -54,9 +56,13 @@ struct Report<'a> {
 impl Query {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
-            let bytes = |word: Option<OsString>| tokens::word(word.unwrap_or_default());
-            let query = target.connect().await?.bucket(&self.bucket).query(tokens::word(self.partition_key));
-            let mut query = query.prefix(bytes(self.prefix)).start(bytes(self.start)).end(bytes(self.end));
+            let client = target.connect().await?;
+            let view = BucketView::fetch(&client, &self.bucket).await?;
+            let query = client.bucket(&self.bucket).query(view.partition_key(&self.partition_key)?);
+            let query = query.prefix(view.sort_key(&self.partition_key, &self.prefix)?);
+            let mut query = query
+                .start(view.sort_key(&self.partition_key, &self.start)?)
+                .end(view.sort_key(&self.partition_key, &self.end)?);
             if self.reverse {
                 query = query.reverse();
             }
@@ -71,18 +77,31 @@ impl Query {
                 if format == Some(Format::Json) {
                     kept.extend(page.items);
                 } else {
-                    let lines = page.items.iter().map(|item| output::entry(&item.key, &item.object) + "\n");
+                    let lines = page.items.iter().map(|item| line(&view, item) + "\n");
                     output::raw(String::from_iter(lines).as_bytes())?;
                 }
             }
-            show_end(&kept, next.as_deref().map(tokens::base64), format)
+            show_end(&view, &kept, next.as_deref().map(tokens::base64), format)
         })
     }
 }
 
-fn show_end(items: &[QueryItem], next: Option<String>, format: Option<Format>) -> Result<(), Failure> {
+fn line(view: &BucketView, QueryItem { key, object, .. }: &QueryItem) -> String {
+    match &object.values[..] {
+        // An item has its key attributes.
+        [item] if view.is_table() => view.value_text(item),
+        values => view.line(key, values),
+    }
+}
+
+fn show_end(
+    view: &BucketView,
+    items: &[QueryItem],
+    next: Option<String>,
+    format: Option<Format>,
+) -> Result<(), Failure> {
     if format == Some(Format::Json) {
-        let items = items.iter().map(|item| JsonEntry::new(&item.key, &item.object)).collect();
+        let items = items.iter().map(|item| view.entry(&item.key, &item.object)).collect();
         output::json(&Report { items, next })?;
     } else if let Some(next) = next {
         output::note(&format!("there may be more keys: continue with --cursor {next}"));

@@ -9,10 +9,10 @@ use cartwheel::node::NodeId;
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
-use crate::tokens;
 
 /// Show the ring: the members and their partitions, or the owners of a key
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ pub struct Ring {
     /// Bucket of the key
     #[arg(requires = "key")]
     bucket: Option<String>,
-    /// Key, which need not exist
+    /// Key, which need not exist; in a table the key attributes, as for `get`, or only the partition key
     key: Option<OsString>,
 }
 
@@ -59,8 +59,14 @@ impl Ring {
 }
 
 async fn locate(target: &Target, bucket: &str, key: OsString) -> Result<Place, Failure> {
-    let bucket = target.connect().await?.bucket(bucket);
-    let located = bucket.locate(tokens::word(key)).await?;
+    let client = target.connect().await?;
+    let view = BucketView::fetch(&client, bucket).await?;
+    // All items of a partition key have the same owners.
+    let key = view.key(&key).or_else(|error| match view.partition_key(&key) {
+        Ok(partition) => Ok([&partition[..], b"/"].concat().into()),
+        Err(_) => Err(error),
+    })?;
+    let located = client.bucket(bucket).locate(key).await?;
     Ok(located.into())
 }
 

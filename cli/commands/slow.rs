@@ -10,6 +10,7 @@ use cartwheel_client::Client;
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::BucketViews;
 use crate::connection::{self, Target};
 use crate::error::failure::{Failure, FailureKind};
 use crate::members::NodeReply;
@@ -89,6 +90,9 @@ impl Slow {
             }
             let slow_after_ms = slow_after_ms.ok_or(Failure::Shown(FailureKind::Refused))?;
             let sources = sources_of(&requests);
+            if format != Some(Format::Json) {
+                show_key_attributes(&mut requests, &BucketViews::fetch(&target.connect().await?).await?);
+            }
             requests.sort_by_key(|row| Reverse(row.request.duration_us));
             requests.truncate(self.limit.into());
             Ok(output::show(format, &Report { requests, sources, missing_nodes, slow_after_ms, now_ms }, as_text)?)
@@ -99,6 +103,21 @@ impl Slow {
         // Without the option, a wrong clock on this machine must not hide a request.
         let is_recent = self.minutes == 15 || request.time_ms + 60_000 * u64::from(self.minutes) >= now_ms;
         is_recent && self.bucket.as_ref().is_none_or(|name| *name == request.bucket)
+    }
+}
+
+/// Replaces the stored keys of tables by their attributes.
+fn show_key_attributes(rows: &mut [Row], views: &BucketViews) {
+    for Row { request: SlowRequest { bucket, key, .. }, .. } in rows {
+        let view = views.of(bucket);
+        if let Some(key) = key.as_mut().filter(|_| view.is_table()) {
+            // The log escapes and shortens keys. A sort key that is not whole is left out.
+            let is_whole = |part: &str| !part.contains(['\\', '…']);
+            let shown = if is_whole(key) { key.as_str() } else { key.split('/').next().unwrap_or_default() };
+            if is_whole(shown) {
+                *key = view.key_text(shown.as_bytes());
+            }
+        }
     }
 }
 

@@ -220,15 +220,20 @@ fn peer_lines(member: &Member) -> Vec<String> {
 
 fn extension_lines(member: &Member) -> Vec<String> {
     let extensions = member.status.iter().flat_map(|status| &status.extensions);
-    let line = |extension: &ExtensionStatus| {
-        let ExtensionStatus { name, state, .. } = extension;
-        let restarts = match extension.restarts {
-            0 => String::new(),
-            restarts => format!(" restarts {restarts},"),
-        };
-        format!("{} {name}:{restarts}{}", member.node, shown(state))
-    };
-    extensions.map(line).collect()
+    extensions.map(|extension| format!("{} {}", member.node, extension_line(extension))).collect()
+}
+
+fn extension_line(extension: &ExtensionStatus) -> String {
+    let mut parts = Vec::new();
+    if extension.restarts > 0 {
+        parts.push(format!(" restarts {}", extension.restarts));
+    }
+    if let Some(lag_ms) = extension.lag_ms {
+        parts.push(format!(" lag {} s", lag_ms / 1000));
+    }
+    parts.push(shown(&extension.state));
+    parts.retain(|part| !part.is_empty());
+    format!("{}:{}", extension.name, parts.join(","))
 }
 
 fn shown(state: &ExtensionState) -> String {

@@ -10,6 +10,7 @@ use cartwheel_client::Client;
 use clap::Args;
 use serde::Serialize;
 
+use crate::bucket_view::BucketViews;
 use crate::connection::{self, Target};
 use crate::error::failure::{Failure, FailureKind};
 use crate::members::NodeReply;
@@ -48,6 +49,9 @@ struct Report {
 struct Row {
     bucket: String,
     key: String,
+    /// The key for people: in a table, its attributes.
+    #[serde(skip)]
+    shown: String,
     reads_per_second: u64,
     writes_per_second: u64,
 }
@@ -56,6 +60,9 @@ struct Row {
 struct LargeRow {
     bucket: String,
     key: String,
+    /// The key for people: in a table, its attributes.
+    #[serde(skip)]
+    shown: String,
     bytes: u64,
     records: u64,
 }
@@ -63,11 +70,13 @@ struct LargeRow {
 impl Top {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
+            let client = target.connect().await?;
             if let Some(name) = &self.bucket {
-                policy(&target.connect().await?, name).await?;
+                policy(&client, name).await?;
             }
+            let views = BucketViews::fetch(&client).await?;
             loop {
-                self.show(target, format).await?;
+                self.show(target, &views, format).await?;
                 if !self.watch {
                     return Ok(());
                 }
@@ -75,7 +84,7 @@ impl Top {
         })
     }
 
-    async fn show(&self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+    async fn show(&self, target: &Target, views: &BucketViews, format: Option<Format>) -> Result<(), Failure> {
         let request = HotKeys { bucket: self.bucket.clone() };
         let members = members::ask_each_and_joining(target, async |client: Client| client.ask(&request).await).await?;
         if self.watch {
@@ -89,17 +98,22 @@ impl Top {
         }
         Ok(output::show(
             format,
-            &Report { keys: self.hottest(&samples), largest: self.largest(&samples), missing_nodes },
+            &Report { keys: self.hottest(&samples, views), largest: self.largest(&samples, views), missing_nodes },
             as_text,
         )?)
     }
 
-    fn hottest(&self, samples: &[HotKeysDescription]) -> Vec<Row> {
+    fn hottest(&self, samples: &[HotKeysDescription], views: &BucketViews) -> Vec<Row> {
         let mut rows = BTreeMap::new();
         for sample in samples {
             let rate = |count: u64| (count as f64 * 1000.0 / sample.sampled_ms.max(1) as f64).round() as u64;
             for hot in &sample.keys {
-                let new = || Row { bucket: hot.bucket.clone(), key: output::readable(&hot.key), ..Row::default() };
+                let new = || Row {
+                    bucket: hot.bucket.clone(),
+                    key: output::readable(&hot.key),
+                    shown: views.of(&hot.bucket).key_text(&hot.key),
+                    ..Row::default()
+                };
                 let row = rows.entry((&hot.bucket, &hot.key)).or_insert_with(new);
                 row.reads_per_second += rate(hot.reads);
                 row.writes_per_second += rate(hot.writes);
@@ -112,7 +126,7 @@ impl Top {
     }
 
     /// Each key once, with the greatest size that an owner has found.
-    fn largest(&self, samples: &[HotKeysDescription]) -> Vec<LargeRow> {
+    fn largest(&self, samples: &[HotKeysDescription], views: &BucketViews) -> Vec<LargeRow> {
         let mut all = Vec::from_iter(samples.iter().flat_map(|sample| &sample.largest));
         all.sort_by_key(|large| Reverse(large.bytes));
         let (mut seen, mut rows) = (BTreeSet::new(), Vec::new());
@@ -121,6 +135,7 @@ impl Top {
                 rows.push(LargeRow {
                     bucket: bucket.clone(),
                     key: output::readable(key),
+                    shown: views.of(bucket).key_text(key),
                     bytes: *bytes,
                     records: *records,
                 });
@@ -133,7 +148,7 @@ impl Top {
 fn as_text(report: &Report) -> String {
     let mut table = output::table(&["bucket", "key", "reads/s", "writes/s"]);
     for row in &report.keys {
-        table.add_row([&row.bucket, &row.key, &row.reads_per_second.to_string(), &row.writes_per_second.to_string()]);
+        table.add_row([&row.bucket, &row.shown, &row.reads_per_second.to_string(), &row.writes_per_second.to_string()]);
     }
     let hottest = if table.is_empty() { "no requests".to_owned() } else { table.to_string() };
     if report.largest.is_empty() {
@@ -143,7 +158,7 @@ fn as_text(report: &Report) -> String {
     for row in &report.largest {
         table.add_row([
             &row.bucket,
-            &row.key,
+            &row.shown,
             &ByteSize(row.bytes).display().iec().to_string(),
             &row.records.to_string(),
         ]);

@@ -1,5 +1,6 @@
 //! `cartwheel transact -- ITEM + ITEM …`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use bytes::Bytes;
@@ -8,11 +9,12 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser};
 use serde_json::json;
 
+use crate::bucket_view::{BucketView, BucketViews};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::{Expiry, with_expiry};
-use crate::tokens::{self, JsonEntry};
+use crate::tokens;
 
 const SEPARATOR: &str = "+";
 
@@ -104,7 +106,13 @@ impl Transact {
         let is_snapshot = matches!(all[..], [ItemWords::Get { .. }, ..]);
         connection::block_on(async {
             let client = target.connect().await?;
-            let (keys, items): (Vec<_>, Vec<_>) = all.into_iter().map(|words| words.into_item(&client)).unzip();
+            let (views, mut keys, mut items) = (BucketViews::fetch(&client).await?, Vec::new(), Vec::new());
+            for words in all {
+                let view = views.of(words.bucket());
+                let (key, item) = words.into_item(&client, &view)?;
+                keys.push((view, key));
+                items.push(item);
+            }
             if is_snapshot {
                 return show_snapshot(&keys, &client.snapshot(&items).await?, format);
             }
@@ -138,14 +146,22 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 }
 
 impl ItemWords {
-    fn into_item(self, client: &Client) -> (Bytes, Item) {
+    fn bucket(&self) -> &str {
         match self {
+            Self::Put { key, .. } | Self::Add { key, .. } | Self::Delete(key) | Self::Check(key) => &key.bucket,
+            Self::Get { bucket, .. } => bucket,
+        }
+    }
+
+    fn into_item(self, client: &Client, view: &BucketView) -> Result<(Bytes, Item), Failure> {
+        Ok(match self {
             Self::Put { key, value, expiry } => {
-                let (key, item) = key.into_item(client);
-                (key, with_expiry!(item.put(tokens::word(value)), expiry))
+                let (_, value) = view.key_and_value(&key.key, tokens::word(value))?;
+                let (key, item) = key.into_item(client, view)?;
+                (key, with_expiry!(item.put(value), expiry))
             }
             Self::Add { key, number, bound, expiry } => {
-                let (key, item) = key.into_item(client);
+                let (key, item) = key.into_item(client, view)?;
                 let item = match bound {
                     Some(bound) => item.add_within(number, bound),
                     None => item.add(number),
@@ -153,21 +169,21 @@ impl ItemWords {
                 (key, with_expiry!(item, expiry))
             }
             Self::Delete(key) => {
-                let (key, item) = key.into_item(client);
+                let (key, item) = key.into_item(client, view)?;
                 (key, item.delete())
             }
-            Self::Check(key) => key.into_item(client),
+            Self::Check(key) => key.into_item(client, view)?,
             Self::Get { bucket, key } => {
-                let key = tokens::word(key);
+                let key = view.key(&key)?;
                 (key.clone(), client.bucket(&bucket).item(key))
             }
-        }
+        })
     }
 }
 
 impl ConditionalKey {
-    fn into_item(self, client: &Client) -> (Bytes, Item) {
-        let key = tokens::word(self.key);
+    fn into_item(self, client: &Client, view: &BucketView) -> Result<(Bytes, Item), Failure> {
+        let key = view.key(&self.key)?;
         let mut item = client.bucket(&self.bucket).item(&key);
         if self.if_absent {
             item = item.if_absent();
@@ -178,22 +194,26 @@ impl ConditionalKey {
         } else if let Some(value) = self.if_value {
             item = item.if_value(tokens::word(value));
         }
-        (key, item)
+        Ok((key, item))
     }
 }
 
-fn show_snapshot(keys: &[Bytes], objects: &[Object], format: Option<Format>) -> Result<(), Failure> {
-    let items = Vec::from_iter(keys.iter().zip(objects).map(|(key, object)| JsonEntry::new(key, object)));
-    let lines = Vec::from_iter(keys.iter().zip(objects).map(|(key, object)| output::entry(key, object)));
-    Ok(output::show(format, &json!({ "items": items }), |_| lines.join("\n"))?)
+fn show_snapshot(keys: &[(BucketView, Bytes)], objects: &[Object], format: Option<Format>) -> Result<(), Failure> {
+    let (mut items, mut lines) = (Vec::new(), Vec::new());
+    for ((view, key), object) in keys.iter().zip(objects) {
+        items.push(view.entry(key, object));
+        lines.push(view.line(key, &object.values));
+    }
+    // Not `json!`, which would round the numbers of an item.
+    Ok(output::show(format, &BTreeMap::from([("items", items)]), |_| lines.join("\n"))?)
 }
 
-fn show_results(keys: &[Bytes], results: &[ItemResult], format: Option<Format>) -> Result<(), Failure> {
+fn show_results(keys: &[(BucketView, Bytes)], results: &[ItemResult], format: Option<Format>) -> Result<(), Failure> {
     let mut table = output::table(&["key", "version", "total"]);
     let mut items = Vec::new();
-    for (key, ItemResult { version, total }) in keys.iter().zip(results) {
+    for ((view, key), ItemResult { version, total }) in keys.iter().zip(results) {
         table.add_row([
-            output::readable(key),
+            view.key_text(key),
             version.to_string(),
             total.map_or(String::new(), |total| total.to_string()),
         ]);

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cartwheel::message::client::WatchedKeys;
-use cartwheel_client::{Bytes, Event, EventKind};
+use cartwheel_client::{Bytes, Client, Event, EventKind};
 use clap::Args;
 use serde::Serialize;
 
 use super::get::{Report, report};
+use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
@@ -55,10 +56,12 @@ struct Line<'a> {
 impl Watch {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
-            let mut watch = self.watch(target).await?;
+            let client = target.connect().await?;
+            let view = BucketView::fetch(&client, &self.bucket).await?;
+            let mut watch = self.watch(&client, &view)?;
             loop {
                 let changes = watch.next().await?;
-                let lines: io::Result<String> = changes.events.iter().map(|event| line(event, format)).collect();
+                let lines: io::Result<String> = changes.events.iter().map(|event| line(&view, event, format)).collect();
                 output::raw(lines?.as_bytes())?;
                 if let Some(path) = &self.cursor_file {
                     files::replace(path, &tokens::base64(&changes.cursor)).map_err(failed("write", path))?;
@@ -70,11 +73,11 @@ impl Watch {
         })
     }
 
-    async fn watch(&self, target: &Target) -> Result<cartwheel_client::Watch, Failure> {
-        let mut watch = target.connect().await?.bucket(&self.bucket).watch();
-        watch = match self.key.clone() {
-            Some(key) => watch.key(tokens::word(key)),
-            None => watch.prefix(tokens::word(self.prefix.clone().unwrap_or_default())),
+    fn watch(&self, client: &Client, view: &BucketView) -> Result<cartwheel_client::Watch, Failure> {
+        let mut watch = client.bucket(&self.bucket).watch();
+        watch = match &self.key {
+            Some(key) => watch.key(view.key(key)?),
+            None => watch.prefix(view.prefix(&self.prefix)?),
         };
         if let Some((index, count)) = self.share {
             watch = watch.share(index, count);
@@ -100,12 +103,13 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failur
     move |cause| Failure::File { action, path: path.into(), cause }
 }
 
-fn line(Event { key, kind, object, .. }: &Event, format: Option<Format>) -> io::Result<String> {
+fn line(view: &BucketView, Event { key, kind, object, .. }: &Event, format: Option<Format>) -> io::Result<String> {
     if matches!(format, Some(Format::Json)) {
-        return Ok(
-            serde_json::to_string(&Line { kind: *kind, key: tokens::JsonKey(key), state: report(object) })? + "\n"
-        );
+        return Ok(serde_json::to_string(&Line {
+            kind: *kind,
+            key: tokens::JsonKey(key),
+            state: report(view, key, object),
+        })? + "\n");
     }
-    let fields = [key].into_iter().chain(object.values.iter().map(|value| &value.bytes));
-    Ok(fields.fold(kind.to_string(), |line, field| line + "\t" + &output::readable(field)) + "\n")
+    Ok(format!("{kind}\t{}\n", view.line(key, &object.values)))
 }

@@ -139,12 +139,13 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
             "The key was deleted, has expired, or was never written: `cartwheel put --if-absent` creates it."
         }
         RequestError::WrongType { .. } => {
-            "Write bytes with `put`, sets with `set add` and counters with `counter add`; only bytes have conditions. \
+            "Write bytes with `put`, sets with `set add`, counters with `counter add` and maps with `map update`; only \
+             bytes have conditions. \
              `cartwheel bucket list` shows each bucket's type, which is fixed when the bucket is created."
         }
         RequestError::CounterOverflow { .. } => "Subtract from the counter, or reset it with `cartwheel delete`.",
         RequestError::SetFull { .. } => {
-            "Remove elements with `cartwheel set remove`, or split the set into several keys."
+            "Remove some with `cartwheel set remove` or `cartwheel map update --remove`, or use several keys."
         }
         RequestError::IncrementInDoubt => "Repeat the increment only if counting it twice is better than missing it.",
         RequestError::StaleCursor { .. } => "Remove the cursor file, and run the command again.",

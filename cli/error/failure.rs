@@ -22,7 +22,7 @@ use crate::output::{self, Format};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("not found: bucket {bucket:?} has no key {key:?}")]
+    #[error("not found: bucket {bucket:?} has no key {}", quoted(key))]
     NotFound { bucket: String, key: String },
     /// The command's output already shows the failure, so no error message is printed.
     #[error("see the output")]
@@ -49,6 +49,8 @@ pub enum Failure {
     /// A write failed, or its outcome is unknown.
     #[error("{0}")]
     Write(cartwheel_client::Error),
+    #[error("the bucket {name:?} is no DynamoDB table, so it has no index")]
+    NoTable { name: String },
     #[error("the set has no element {element}")]
     NoElement { element: String },
     /// Too few owners replied while some owners were rebuilding.
@@ -113,10 +115,10 @@ pub enum Failure {
 
 impl Failure {
     /// The failure for a key without a value. With JSON output no message is printed, since the JSON shows the result.
-    pub fn not_found(bucket: String, key: &[u8], format: Option<Format>) -> Self {
+    pub fn not_found(bucket: String, key: String, format: Option<Format>) -> Self {
         match format {
             Some(Format::Json) => Self::Shown(FailureKind::NotFound),
-            _ => Self::NotFound { bucket, key: output::readable(key) },
+            _ => Self::NotFound { bucket, key },
         }
     }
 
@@ -244,4 +246,9 @@ impl FailureKind {
             Self::Unreachable => "unreachable",
         }
     }
+}
+
+/// A key in quotes, unless it is the JSON of key attributes.
+fn quoted(key: &str) -> String {
+    if key.starts_with("{\"") { key.to_owned() } else { format!("{key:?}") }
 }

@@ -21,6 +21,8 @@ pub enum UsageError {
     UserName { name: String },
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
+    #[error(transparent)]
+    KeyOfTable(#[from] cartwheel_http::BadKey),
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
     #[error("the bucket is a DynamoDB table, whose items are JSON lines: leave out --format and --prefix")]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
 use cartwheel_backup::increments;
-use cartwheel_client::{Bucket, Client, ConflictRule, Context, Error, QuorumKind, ValueType};
+use cartwheel_client::{Bucket, Client, ConflictRule, Context, Error, Map, QuorumKind, ValueType};
 
 use super::item::time_of;
 use super::source::too_large;
@@ -51,6 +51,13 @@ impl Writer {
             }
             ValueType::Bytes => self.replace(item).await,
             ValueType::Set => self.replace_set(item).await,
+            ValueType::Map => match fields(item.values, &self.bucket.map(&item.key)) {
+                Some(wanted) => self.replace_map(&item.key, wanted).await,
+                None => {
+                    let cause = r#"each field of a map needs a name of its own, in the metadata [["value",NAME]], or [["counter",NAME]] and a decimal total"#;
+                    return Outcome::Skipped(Named::new(name, cause));
+                }
+            },
             ValueType::Counter => match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
                 Some(wanted) => self.replace_counter(&item.key, wanted, &item.values[0]).await,
                 None => {
@@ -138,6 +145,33 @@ impl Writer {
         Ok(!held.is_empty() || !wanted.is_empty())
     }
 
+    /// Makes these the fields of a map. Returns false if the map is kept. As for a counter, increments go to owners alone,
+    /// and all owners are read.
+    async fn replace_map(&self, key: &[u8], mut wanted: BTreeMap<String, ItemValue>) -> Result<bool, Error> {
+        let held = self.bucket.get(key).r(QuorumKind::All).strict().await?.values;
+        if self.only_missing && !held.is_empty() {
+            return Ok(false);
+        }
+        let (map, mut is_changed) = (self.bucket.map(key), false);
+        // Remove first, so that a full map has room for the new fields.
+        let held = Vec::from_iter(held.into_iter().map(ItemValue::from));
+        // A name may have both types, and a removal takes both.
+        for of_name in held.chunk_by(|one, other| one.field().unzip().1 == other.field().unzip().1) {
+            let Some((_, name)) = of_name[0].field() else { continue };
+            if wanted.get(name).is_some_and(|own| same(of_name.to_vec(), vec![own.clone()], self.has_ttl)) {
+                wanted.remove(name);
+            } else {
+                map.update().remove(name).w(QuorumKind::All).strict().await?;
+                is_changed = true;
+            }
+        }
+        for update in wanted.values().filter_map(|field| field.updates(&map)).flatten() {
+            update.strict().await?;
+            is_changed = true;
+        }
+        Ok(is_changed)
+    }
+
     /// Brings a counter to a total, with the expiry of `value`. Returns false if the counter is kept.
     ///
     /// Increments go to owners alone, and all owners are read: otherwise a repeated import could miss an increment whose
@@ -166,6 +200,18 @@ impl Writer {
         }
         Ok(true)
     }
+}
+
+/// The fields of a map by their names; `None` if a value is no valid field, or two have one name.
+fn fields(values: Vec<ItemValue>, map: &Map) -> Option<BTreeMap<String, ItemValue>> {
+    let mut fields = BTreeMap::new();
+    for value in values {
+        value.updates(map)?;
+        if fields.insert(value.field()?.1.to_owned(), value).is_some() {
+            return None;
+        }
+    }
+    Some(fields)
 }
 
 fn elements(values: impl Iterator<Item = ItemValue>) -> BTreeMap<Bytes, ItemValue> {

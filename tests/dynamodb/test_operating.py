@@ -5,6 +5,7 @@ import gzip
 import hashlib
 import json
 import re
+import secrets
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -218,7 +219,7 @@ def test_a_watch_prints_the_items_and_then_their_changes(run, client, table, tmp
 
     put(client, table, ITEMS[0])
     kind, key, value = eventually(changes)[0]
-    assert (kind, json.loads(value)) == ("put", ITEMS[0])
+    assert (kind, json.loads(value)) == ("put", {"id": "0", "color": "red", "total": 0})
     client.delete_item(TableName=table, Key=item(0))
     eventually(lambda: ["delete", key] in changes())
 
@@ -269,6 +270,46 @@ def test_a_time_to_live_applies_to_the_items_that_exist(client, table):
     set_time_to_live(client, table, enabled=True)
     eventually(lambda: scan(client, table) == kept)
     assert query_index(client, table, "red") == kept
+
+
+@pytest.mark.parametrize("delay_comes_first", [True, False])
+def test_an_expired_item_stays_for_the_delay_of_its_table(run, client, table, delay_comes_first):
+    steps = [lambda: run("bucket", "update", table, "--ttl-delay=1h"), lambda: set_time_to_live(client, table, True)]
+    for step in steps if delay_comes_first else reversed(steps):
+        step()
+    now = int(time.time())
+    late, kept = item("late", color="red", expires=now - 600), item("kept", color="red", expires=now + 3600)
+    # The other owners hear of the delay a little later.
+    eventually(lambda: put(client, table, late) or get(client, table, "late"))
+    put(client, table, kept, item("gone", color="red", expires=now - 7200))
+    eventually(lambda: scan(client, table) == [kept, late])
+    assert query_index(client, table, "red") == [kept, late]
+    run("bucket", "update", table, "--ttl-delay=5m")
+    eventually(lambda: scan(client, table) == [kept])
+
+
+def test_a_longer_delay_saves_the_items_that_are_stored(run, client, table):
+    set_time_to_live(client, table, enabled=True)
+    expires = int(time.time()) + 8
+    put(client, table, item("a", expires=expires))
+    run("bucket", "update", table, "--ttl-delay=1h")
+    eventually(lambda: time.time() > expires + 3)
+    assert scan(client, table) == [item("a", expires=expires)]
+
+
+def test_a_delay_needs_cluster_version_3(tmp_path):
+    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
+    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
+    with LocalCluster(tmp_path, nodes=1, settings={"listen.drain_ms": 0}) as node:
+        table = create_table(connect(url_of(node)))
+        with pytest.raises(RuntimeError, match="a delay of the time to live"):
+            node.run("bucket", "update", table, "--ttl-delay=1h")
+
+
+def test_only_a_table_has_a_delay_and_only_up_to_a_year(run, table):
+    for bucket, delay, cause in (("default", "1h", "no DynamoDB table"), (table, "367d", "366 days")):
+        with pytest.raises(RuntimeError, match=cause):
+            run("bucket", "update", bucket, f"--ttl-delay={delay}")
 
 
 def test_no_item_expires_after_the_time_to_live_is_disabled(client, table):

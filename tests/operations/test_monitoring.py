@@ -81,7 +81,9 @@ def test_the_probes_answer(monitored):
 
 def test_the_documented_metrics_and_labels_are_those_of_a_node(metrics):
     rows = re.findall(r"^\| `(cartwheel_\w+)` \|([^|]*)\|", read(MONITORING), re.M)
-    assert {name: set(re.findall(r"\w+", labels)) for name, labels in rows} == labels_by_metric(metrics)
+    # These nodes have no extension; tests/process/asked_extension.rs checks this series.
+    of_extensions = {"cartwheel_extension_lag_seconds": {"extension"}}
+    assert {name: set(re.findall(r"\w+", labels)) for name, labels in rows} == labels_by_metric(metrics) | of_extensions
 
 
 @pytest.mark.parametrize("path", ["deploy/prometheus/alerts.yml", DASHBOARD, MONITORING, OPERATIONS])

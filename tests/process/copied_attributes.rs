@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, directory};
 use crate::command::run;
 use crate::force_remove::run_once_down;
 
-const TYPES: [&str; 3] = ["bytes", "set", "counter"];
+const TYPES: [&str; 4] = ["bytes", "set", "counter", "map"];
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The time to live of the values that expire during a test.
@@ -34,6 +34,8 @@ async fn write(client: &Client, key: &str, ttl: Option<Duration>) {
     ttl.map_or(add.clone().no_expiry(), |ttl| add.ttl(ttl)).w(1).await.unwrap();
     let increment = client.bucket("counter").counter(key).add(7);
     ttl.map_or(increment.clone().no_expiry(), |ttl| increment.ttl(ttl)).w(1).await.unwrap();
+    let update = client.bucket("map").map(key).update().increment("milk", 2).set("note", "fragile");
+    ttl.map_or(update.clone().no_expiry(), |ttl| update.ttl(ttl)).w(1).await.unwrap();
 }
 
 async fn write_all(client: &Client) {
@@ -73,7 +75,7 @@ async fn an_export_and_an_import_keep_the_expiry_of_every_type() {
         for key in ["hour", "never"] {
             let copies = read(&client, shape, key).await;
             assert_eq!(copies, read(&client, "", key).await);
-            assert!(copies.len() == 3 && copies.iter().all(|copy| copy.expires.is_some() == (key == "hour")));
+            assert!(copies.len() == 5 && copies.iter().all(|copy| copy.expires.is_some() == (key == "hour")));
         }
     }
 }
@@ -112,7 +114,8 @@ async fn a_salvage_keeps_the_expiry_of_every_type_and_skips_what_has_expired_or_
     sleep(BRIEF).await;
 
     let words = ["salvage", "--config", &config, "--write"];
-    assert_eq!(on(&endpoint, &words).await.matches("1 written").count(), 7);
+    let report = on(&endpoint, &words).await;
+    assert_eq!((report.matches("1 written").count(), report.matches("2 written").count()), (7, 2), "{report}");
     assert_eq!(on(&endpoint, &words).await, "");
     assert_eq!((read(&client, "", "hour").await, read(&client, "", "never").await), wanted);
     assert_eq!(read(&client, "", "brief").await, []);

@@ -102,6 +102,7 @@ async fn the_command_line_has_every_data_type() {
     conditions_and_expiry_by_commands(&user).await;
     ordered_keys_by_commands(&user).await;
     sets_and_counters_by_commands(&user).await;
+    maps_by_commands(&user).await;
 
     user.refused("bucket truncate files", 2, "--yes").await;
     assert_ne!(user.ok("list files").await, "");
@@ -153,6 +154,43 @@ async fn foreign_cursors_are_refused(user: &User) {
         assert!(matches!(error.refusal(), Some(RequestError::BadCursor(_))), "{error}");
         assert!(error.to_string().contains(cause), "{error}");
     }
+}
+
+async fn maps_by_commands(user: &User) {
+    user.change_bucket("create maps --type map --feed").await;
+    user.ok("map update maps k --increment milk=2 --increment tea=1 --set note=a=b").await;
+    assert_eq!(user.ok("map update maps k --remove tea --increment milk=3").await, "5\n");
+    assert_eq!(user.ok("map update maps k --remove milk --increment milk=4").await, "4\n");
+    user.refused("map update maps k --increment note=1 --set other=x", 3, "to increment the value").await;
+    user.refused("map update maps k --set milk=1 --increment milk=1", 3, "twice").await;
+    user.refused("map update default k --set note=x", 3, "type bytes").await;
+    assert_eq!(user.ok("watch maps --once").await, "put\tk\tmilk=4\tnote=a=b\n");
+    let fields = &user.run("get maps k -o json").await.json()["fields"];
+    assert_eq!(*fields, json!([["counter", "milk"], ["value", "note"]]));
+    let (exported, endpoint) = (user.ok("export maps -").await, user.0.endpoint(1));
+    user.ok("map update maps k --increment milk=1 --increment jam=1 --remove note").await;
+    for _ in 0..2 {
+        run_with_input(&["import", "maps", "-", "--endpoint", &endpoint], exported.as_bytes()).await.ok();
+        assert_eq!(user.ok("get maps k").await, "milk\t4\nnote\ta=b\n");
+    }
+    // A client before 1.2 can't decode the type.
+    let client = user.0.client_of(1).await;
+    let listed = client.ask(&cartwheel::message::client::BucketList { with_maps: false }).await.unwrap();
+    assert!(listed.iter().all(|listed| listed.bucket.name != "maps"));
+    a_full_map_of_counters_can_be_deleted(user).await;
+}
+
+/// The context of such a map is longer than that of any other key may be.
+async fn a_full_map_of_counters_can_be_deleted(user: &User) {
+    for (node, first) in (1..=3).flat_map(|node| [0, 250, 500, 750].map(|first| (node, first))) {
+        let update = user.0.client_of(node).await.bucket("maps").map("full").update();
+        (first..first + 250).fold(update, |update, field| update.increment(format!("{field:060}"), 1)).await.unwrap();
+    }
+    user.refused("map update maps full --increment one-more=1", 3, "1001").await;
+    let context = user.0.client_of(1).await.bucket("maps").get("full").await.unwrap().context;
+    assert!(context.as_bytes().len() > cartwheel::limits::CONTEXT_LEN_MAX);
+    user.ok("delete maps full").await;
+    user.refused("get maps full", 1, "not found").await;
 }
 
 async fn sets_and_counters_by_commands(user: &User) {

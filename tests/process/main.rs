@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod addresses;
+mod asked_extension;
 mod backup;
 mod backup_beside;
 mod backup_deltas;
@@ -38,6 +39,7 @@ mod full_disk;
 mod http;
 mod http_api;
 mod http_contexts;
+mod http_json;
 mod http_limits;
 mod http_stamps;
 mod idle_clients;

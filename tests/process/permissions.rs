@@ -35,6 +35,8 @@ fn first_user_of_message(name: &str) -> &'static str {
         | "BucketSizes" | "Survey" | "Ping" | "SlowRequests" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
+        // The role is that of the extension's request, and these nodes have no extension.
+        "AskExtension" => "monitor",
         "BucketCreate" | "BucketChange" => "owner",
         _ => "root",
     }
@@ -46,6 +48,7 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
         (_, "/health/live" | "/health/ready" | "/api/v1/openapi.json") => return None,
         ("get", _) if path.contains("{bucket}") => "reader",
         (_, "/v1/snapshots") => "reader",
+        (_, "/v1/extensions/{extension}/{request}") => "monitor",
         (_, "/v1/buckets/{bucket}/keys/{key}" | "/v1/transactions") => "writer",
         ("post", _) if path.starts_with("/api/v1/buckets") => "owner",
         (_, "/api/v1/users" | "/api/v1/cluster/plan") => "root",
@@ -239,7 +242,7 @@ async fn check_routes(secure: &Secure) {
     for (path, methods) in paths {
         for method in methods.as_object().unwrap().keys() {
             let line =
-                format!("{} {}", method.to_uppercase(), path.replace("{bucket}", "default").replace("{key}", "key"));
+                format!("{} {}", method.to_uppercase(), path.replace("{bucket}", "default").replace(['{', '}'], ""));
             let body: &[u8] = match (&**method, &**path) {
                 ("post", "/api/v1/buckets") => br#"{"name":"default"}"#,
                 ("post", "/v1/transactions") => br#"{"items":[{"bucket":"default","key":"key","delete":true}]}"#,

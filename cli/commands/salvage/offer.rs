@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, ValueType, is_of_nodes};
-use cartwheel::crdt::counter;
+use cartwheel::crdt::{counter, map};
 use cartwheel::key::BucketId;
 use cartwheel::time::WallTime;
 use cartwheel::version::{Context, ContextError, ContextSecret, Record, RecordError};
-use cartwheel_client::{Client, Error};
+use cartwheel_client::{Client, Error, FieldType};
 use serde::Serialize;
 
 use crate::import_export::{ItemValue, now_ms};
@@ -36,7 +36,7 @@ pub struct Offered {
     pub present: usize,
     /// Values that the cluster lacked.
     pub missing: usize,
-    /// Missing values that are older than the cluster's value, in a last-writer-wins or linearizable bucket.
+    /// Missing values that are older than the cluster's value, in a last-writer-wins or linearizable bucket, or a map.
     pub older: usize,
     pub written: usize,
     /// Values that the cluster lacked, and that have expired.
@@ -82,6 +82,14 @@ impl Offers {
             offered.sum = sum.map(|sum| sum.to_string());
             let expires_ms = counter::expiry(&record, now);
             Vec::from_iter(increments.map(|bytes| (ItemValue { bytes, expires_ms, ..ItemValue::default() }, false)))
+        } else if policy.value_type == ValueType::Map {
+            let lost_fields = map::unobserved(&record, &read, now)?.into_iter().map(ItemValue::from);
+            // A get has no timestamps, so the cluster's field counts as newer than a lost value of that name.
+            let is_older = |lost: &ItemValue| {
+                matches!(lost.field(), Some((FieldType::Value, _)))
+                    && found.iter().any(|own| own.field().unzip().1 == lost.field().unzip().1)
+            };
+            lost_fields.map(|lost| (lost.clone(), is_older(&lost))).collect()
         } else {
             unseen(&record, &read, policy, now)
         };
@@ -102,7 +110,15 @@ impl Offers {
                     }
                     ValueType::Bytes => drop(value.put(&bucket, key).strict().await?),
                     ValueType::Set => drop(value.add_to(&bucket, key).strict().await?),
-                    ValueType::Counter => drop(value.merge(&bucket, key).strict().await?),
+                    ValueType::Map if matches!(value.field(), Some((FieldType::Value, _))) => {
+                        let name = value.field().map_or("", |(_, name)| name);
+                        for update in value.updates(&bucket.map(key)).unwrap_or_default() {
+                            // The cluster's field may be a counter.
+                            let update = if is_older { update.remove(name) } else { update };
+                            update.strict().await?;
+                        }
+                    }
+                    ValueType::Counter | ValueType::Map => drop(value.merge(&bucket, key).strict().await?),
                 }
                 offered.written += 1;
             }
@@ -117,7 +133,7 @@ impl Offers {
     async fn read(&self, policy: &Bucket, key: &Bytes) -> Result<(Vec<ItemValue>, Context), OfferError> {
         let get = self.client.bucket(&policy.name).get(key);
         let found = get.r(policy.n.min(self.owners)).strict().await?;
-        let read = Context::open(found.context.as_bytes(), &self.secret, policy.id, key)?;
+        let read = Context::open_in(policy, found.context.as_bytes(), &self.secret, key)?;
         Ok((found.values.into_iter().map(ItemValue::from).collect(), read))
     }
 }
@@ -138,6 +154,9 @@ fn has(own: &ItemValue, lost: &ItemValue, value_type: ValueType) -> bool {
     match value_type {
         ValueType::Bytes => own == lost,
         ValueType::Set => own.bytes == lost.bytes && end(own) >= end(lost),
-        ValueType::Counter => false,
+        ValueType::Map if matches!(lost.field(), Some((FieldType::Value, _))) => {
+            own.field() == lost.field() && own.bytes == lost.bytes
+        }
+        ValueType::Counter | ValueType::Map => false,
     }
 }
