@@ -19,6 +19,7 @@ const SEEDS: u64 = 100;
 /// What no run sends, with the reason. A name also stands for the fields below it.
 const NOT_MIXED: &[(&str, &str)] = &[
     ("RestoreBegin", "it needs a second cluster: tests/process/backup.rs"),
+    ("AskExtension", "the mix runs no extension: examples/aggregate sends it under random faults"),
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),

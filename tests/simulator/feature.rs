@@ -17,6 +17,8 @@ pub enum Feature {
     Sets,
     /// Increments and deletes of counters.
     Counters,
+    /// With `NewestVersion`: values, increments, removals and deletes of maps.
+    Maps,
     /// Puts, deletes and scans in an ordered bucket.
     Files,
     /// Puts and deletes in a last-writer-wins bucket that operators change.
@@ -141,7 +143,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 15] = [
+const LATER_CHANCES: [(Feature, u64); 16] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -157,6 +159,7 @@ const LATER_CHANCES: [(Feature, u64); 15] = [
     (Transactions, 50),
     (DynamoDb, 45),
     (Erasures, 35),
+    (Maps, 55),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
@@ -247,7 +250,8 @@ impl Features {
 
     /// Removes the features that need a bucket of the typed workload if there is none, and says whether it has done so.
     pub(crate) fn need_buckets(&mut self) -> bool {
-        let lacks_buckets = ![Sets, Counters, Files, Cache, Registers].into_iter().any(|workload| self.has(workload));
+        let lacks_buckets =
+            ![Sets, Counters, Maps, Files, Cache, Registers].into_iter().any(|workload| self.has(workload));
         self.0.retain(|feature| {
             !(lacks_buckets && matches!(feature, Expiry | BucketUpdates | Truncations | BucketDeletions | Backups))
         });
@@ -306,6 +310,9 @@ impl Features {
     fn resolve(&mut self) {
         self.prepare_snapshots();
         self.spare_a_single_node();
+        if !self.has(NewestVersion) {
+            self.0.remove(&Maps);
+        }
         if self.need_buckets() {
             self.0.insert(Values);
         }

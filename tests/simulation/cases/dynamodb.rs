@@ -248,7 +248,8 @@ pub fn unfinished_moves_in_a_local_index(seed: u64) -> Simulation {
         super::without_repair(config);
     });
     simulation.at_most(secs(200)).client("alice", move |cluster| async move {
-        let mut sdk = with_table(&cluster).await?;
+        // The indexer's gets would settle the moves.
+        let mut sdk = with_local_index_alone(&cluster).await?;
         let names = Vec::from_iter((0..8).map(|number| number.to_string()));
         let client = cluster.client_of([1], 4).await.unrecorded().clone();
         cluster.sleep(secs(2)).await;
@@ -294,13 +295,8 @@ pub fn intent_in_a_local_index(seed: u64) -> Simulation {
     simulation(seed, "an intent in a local index")
         .joining(1)
         .client("alice", |cluster| async move {
-            let mut sdk = Sdk::new(&cluster);
-            cluster.until(secs(3)).await;
-            let mut definition = table_definition(TABLE);
             // The entries of a global index would delay the reply.
-            definition["GlobalSecondaryIndexes"].take();
-            definition["AttributeDefinitions"].as_array_mut().ok_or("no attributes")?.remove(2);
-            sdk.call("CreateTable", &definition).await?;
+            let mut sdk = with_local_index_alone(&cluster).await?;
             cluster.until(secs(9)).await;
             let put = json!({"TransactItems": [{"Put": {"TableName": TABLE, "Item": item("a", "new")}}]});
             let (mut put, mut query) =
@@ -427,6 +423,17 @@ async fn with_table(cluster: &Cluster) -> Result<Sdk<'_>, Failure> {
     cluster.until(secs(3)).await;
     let mut sdk = Sdk::new(cluster);
     sdk.call("CreateTable", &table_definition(TABLE)).await?;
+    Ok(sdk)
+}
+
+async fn with_local_index_alone(cluster: &Cluster) -> Result<Sdk<'_>, Failure> {
+    cluster.until(secs(3)).await;
+    let (mut sdk, mut definition) = (Sdk::new(cluster), table_definition(TABLE));
+    definition["GlobalSecondaryIndexes"].take();
+    if let Some(attributes) = definition["AttributeDefinitions"].as_array_mut() {
+        attributes.remove(2);
+    }
+    sdk.call("CreateTable", &definition).await?;
     Ok(sdk)
 }
 

@@ -297,15 +297,15 @@ impl Stage {
             return Err("the key was not prepared".into());
         };
         self.cluster.sleep(secs(60)).await;
-        // The key's proposer reports it, which may be any node.
+        // Each owner at which a get has waited for the intent reports it once.
         let mut stuck = 0;
         for node in 1..=3 {
-            stuck += self.cluster.client_of([node], 0).await.unrecorded().status().await?.transactions.stuck;
+            stuck = stuck.max(self.cluster.client_of([node], 0).await.unrecorded().status().await?.transactions.stuck);
         }
         self.send(&[(key, Step::Resolve { attempt: own.attempt(), committed: Some(intent) })]).await?;
         self.expect("an intent that has lasted", &[("stuck", 1)]).await?;
         if stuck != 1 {
-            self.cluster.fail(format!("the owners report {stuck} stuck transactions"));
+            self.cluster.fail(format!("no owner reports more than {stuck} stuck transactions"));
         }
         Ok(())
     }

@@ -179,7 +179,11 @@ fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>, lag: ClockLag) -> Resul
     let first_reset = ids.first_reset(TypedBucket::Registers);
     BTreeSet::from_iter(calls.iter().filter_map(|(id, _)| *id)).into_iter().try_for_each(|id| {
         let own = || calls.iter().filter(|(of, _)| *of == Some(id)).map(|(_, call)| call);
-        let is_first = own().any(|call| call.ended < first_reset);
+        // All calls that name the first id may have ended after the first truncation was asked for.
+        let retired_by_then =
+            ids.retirements(TypedBucket::Registers).into_iter().filter(|at| *at <= ids.retired_at(id));
+        let is_first_retired = ids.retired_at(id) != NEVER && retired_by_then.count() == 1;
+        let is_first = is_first_retired || own().any(|call| call.ended < first_reset);
         let versions: BTreeSet<_> =
             own().filter_map(|call| call.told.version()).filter(|version| *version > 0).collect();
         let may_belong = |call: &RegisterCall| {

@@ -14,7 +14,7 @@ use cartwheel::limits::DEDUP_IDS_MAX;
 use super::bucket_ids::{BucketIds, LOOK_LAG};
 use super::violation::Violation;
 use crate::history::{
-    BucketKey, ClockLag, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite,
+    BucketKey, ClockLag, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite, field_of,
 };
 
 /// How far the time of a node may be from the true time: `lww.max_offset_ms`, and a round trip.
@@ -63,13 +63,16 @@ impl<'a> TypedKey<'a> {
             writes: writes.map(written).collect(),
         };
         for index in 0..own.writes.len() {
-            let item = own.writes[index].write;
-            let takers = own.writes.iter().filter(|taker| own.may_take(taker.write, item));
+            let takers = own.writes.iter().filter(|taker| own.may_take(taker, &own.writes[index]));
             own.writes[index].may_be_taken = takers.map(|taker| taker.write.span.asked).min().unwrap_or(NEVER);
         }
         match bucket {
             TypedBucket::Sets => own.follow_later_adds(),
             TypedBucket::Counters => own.share_windows(),
+            TypedBucket::Maps => {
+                own.share_windows();
+                own.outlive_outranked_values();
+            }
             TypedBucket::Files | TypedBucket::Cache | TypedBucket::Registers => {}
         }
         own
@@ -90,21 +93,49 @@ impl<'a> TypedKey<'a> {
         }
     }
 
+    /// A value of a map lives as long as the values that it can't replace, because either write was retried.
+    fn outlive_outranked_values(&mut self) {
+        // A value can pass on the expiry that it has got from a third value.
+        for _ in 0..2 {
+            for index in 0..self.writes.len() {
+                let value = self.writes[index].write;
+                let is_outranked = |other: &&Written<'_>| {
+                    value.takes == Takes::OtherValues
+                        && is_same_field(value, other.write)
+                        && (value.is_retried || other.write.is_retried)
+                        && other.write.span.asked <= value.span.acknowledged()
+                };
+                let latest = self.writes.iter().filter(is_outranked).map(|other| other.expires.1).max();
+                self.writes[index].expires.1 = self.writes[index].expires.1.max(latest.unwrap_or_default());
+            }
+        }
+    }
+
+    fn is_increment(&self, write: &TypedWrite) -> bool {
+        write.adds.as_ref().is_some_and(|item| self.bucket == TypedBucket::Counters || item.contains('#'))
+    }
+
     /// A counter expires as a whole, one time to live after its first increment.
     fn share_windows(&mut self) {
-        let mut may_be_first: Vec<bool> = self.writes.iter().map(|own| own.write.adds.is_some()).collect();
+        let mut may_be_first: Vec<bool> = self.writes.iter().map(|own| self.is_increment(own.write)).collect();
         for index in 0..self.writes.len() {
             let (increment, id) = (self.writes[index].write, self.writes[index].id);
+            if !self.is_increment(increment) {
+                continue;
+            }
             let is_found = |earlier: &Written<'_>| {
                 let sees = self.sees(increment.span, increment.is_strict && increment.is_informed);
-                earlier.write.adds.is_some() && self.is_due(earlier, increment.span, sees, id)
+                is_same_field(earlier.write, increment) && self.is_due(earlier, increment.span, sees, id)
             };
             may_be_first[index] &= !(id.is_some() && self.writes[..index].iter().any(is_found));
             let lag = self.history.clock_lag.during(increment.span.asked, increment.span.acknowledged());
             let firsts = self.writes.iter().zip(&may_be_first).filter(|(first, may_be)| {
                 let is_open =
                     own_expiry(first.write, self.history.clock_lag).1.saturating_add(lag) >= increment.span.asked;
-                **may_be && first.write.span.asked <= increment.span.acknowledged() && is_open
+                **may_be
+                    && is_same_field(first.write, increment)
+                    && first.write.span.asked <= increment.span.acknowledged()
+                    && is_open
             });
             let windows = firsts.map(|(first, _)| own_expiry(first.write, self.history.clock_lag));
             let window = windows.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
@@ -112,7 +143,16 @@ impl<'a> TypedKey<'a> {
         }
     }
 
-    fn may_take(&self, taker: &TypedWrite, item: &TypedWrite) -> bool {
+    /// Whether the read before a write to a map has surely found another write.
+    fn has_seen(&self, reader: &Written<'_>, earlier: &Written<'_>) -> bool {
+        let TypedWrite { span, is_strict, is_informed, .. } = *reader.write;
+        must_see(span, self.sees(span, is_strict && is_informed), earlier.write)
+            && self.is_same(earlier.id, reader.id, span)
+    }
+
+    fn may_take(&self, taking: &Written<'_>, taken: &Written<'_>) -> bool {
+        let (taker, item) = (taking.write, taken.write);
+        let is_later = taker.span.acknowledged().saturating_add(2 * CLOCK_ERROR) >= item.span.asked;
         let Some(name) = &item.adds else {
             return false;
         };
@@ -125,9 +165,12 @@ impl<'a> TypedKey<'a> {
                 let read = &self.history.typed_reads[*read];
                 item.span.asked <= read.span.ended && has(read, name)
             }
-            Takes::Older => {
-                let is_later = taker.span.acknowledged().saturating_add(2 * CLOCK_ERROR) >= item.span.asked;
-                is_later && taker.adds != item.adds
+            Takes::Older => is_later && taker.adds != item.adds,
+            Takes::Field(field) => {
+                field == field_of(name) && taker.request != item.request && item.span.asked <= reads_until
+            }
+            Takes::OtherValues => {
+                is_same_field(taker, item) && taker.adds != item.adds && is_later && !self.has_seen(taken, taking)
             }
         }
     }
@@ -141,6 +184,16 @@ impl<'a> TypedKey<'a> {
                 let span = taker.write.span;
                 element == name && follows(span, self.sees(span, taker.write.is_strict))
             }
+            Takes::Field(field) => {
+                let span = taker.write.span;
+                field == field_of(name) && follows(span, self.sees(span, taker.write.is_strict))
+            }
+            // A retry only outranks the value, which returns if a removal has observed nothing but the retry.
+            Takes::OtherValues => {
+                let is_removal = |other: &Written<'_>| other.write.adds.is_none() && self.may_take(other, taker);
+                let stays = !taker.write.is_retried || !self.writes.iter().any(is_removal);
+                is_same_field(taker.write, item.write) && self.has_seen(taker, item) && stays
+            }
             Takes::Read(read) => {
                 let read = &self.history.typed_reads[*read];
                 let is_unique = self.bucket != TypedBucket::Sets;
@@ -153,7 +206,7 @@ impl<'a> TypedKey<'a> {
     fn may_return(&self, item: &Written<'_>, read: &TypedRead) -> bool {
         let since = item.write.span.asked..read.span.ended;
         let later = self.writes.iter().filter(|other| since.contains(&other.write.span.asked));
-        item.write.is_retried && self.bucket != TypedBucket::Counters && later.count() > DEDUP_IDS_MAX
+        item.write.is_retried && !self.is_increment(item.write) && later.count() > DEDUP_IDS_MAX
     }
 
     /// Whether an item and an operation surely belong to the same id of the bucket.
@@ -191,7 +244,7 @@ impl<'a> TypedKey<'a> {
             };
             violations.extend(self.missed(read, id));
             match &read.shows {
-                Shows::Items(names) => {
+                Shows::Items(names) | Shows::Field(_, names) => {
                     violations.extend(names.iter().filter_map(|name| self.wrongly_shown(read, id, Some(name))));
                 }
                 Shows::Something => violations.extend(self.wrongly_shown(read, id, None)),
@@ -205,6 +258,7 @@ impl<'a> TypedKey<'a> {
     fn missed(&self, read: &TypedRead, id: Option<BucketId>) -> Vec<Violation> {
         let is_missing = |name: &&str| match &read.shows {
             Shows::Items(shown) | Shows::AtMost(shown) => !shown.iter().any(|shown| shown == name),
+            Shows::Field(field, shown) => field == field_of(name) && !shown.iter().any(|shown| shown == name),
             Shows::One(asked, is_there) => asked == name && !is_there,
             Shows::Something => false,
         };
@@ -267,6 +321,11 @@ fn own_expiry(write: &TypedWrite, lag: ClockLag) -> (Duration, Duration) {
 fn must_see(span: Span, sees: Sees, write: &TypedWrite) -> bool {
     let overlaps = sees == Sees::Everything || sees == Sees::StrictWrites && write.is_strict;
     overlaps && write.span.acknowledged() < span.asked
+}
+
+/// Whether both writes add an item, and to the same field if the key is a map.
+fn is_same_field(one: &TypedWrite, other: &TypedWrite) -> bool {
+    one.adds.as_deref().zip(other.adds.as_deref()).is_some_and(|(one, other)| field_of(one) == field_of(other))
 }
 
 fn has(read: &TypedRead, name: &str) -> bool {

@@ -95,7 +95,7 @@ impl Operator<'_> {
             let values = self.values(&manifest, *bucket).await;
             for key in keys.iter().filter(|key| TypedBucket::of(key) == Some(*bucket)) {
                 let values = values.get(key.key.as_bytes()).into_iter().flatten();
-                self.record(key, span, items_of(key, values.map(|value| &value.bytes)));
+                self.record(key, span, items_of(key, values.map(|value| (&value.bytes, &value.attributes))));
             }
         }
         Some(manifest)

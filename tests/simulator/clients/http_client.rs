@@ -31,6 +31,16 @@ pub(super) async fn send(
         Plain::Add(elements) => ("POST", "", json!({ "add": elements }).to_string()),
         Plain::Remove(elements) => ("POST", "", json!({ "remove": elements }).to_string()),
         Plain::Increment(delta) => ("POST", "", json!({ "increment": delta }).to_string()),
+        Plain::UpdateMap { removed, values, increments } => {
+            let (values, increments) = (Value::from_iter(values.clone()), Value::from_iter(increments.clone()));
+            let mut body = serde_json::Map::new();
+            for (name, part) in [("remove", json!(removed)), ("set", values), ("increment", increments)] {
+                if part != json!([]) && part != json!({}) {
+                    body.insert(name.to_owned(), part);
+                }
+            }
+            ("POST", "", Value::Object(body).to_string())
+        }
     };
     let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
     let request = format!(

@@ -30,6 +30,9 @@ impl MetadataCommands<'_> {
         if bucket == TypedBucket::Sets && Dice::new(self.cluster.seed, "small sets").one_in(3) {
             policy.siblings_max = 4;
         }
+        if bucket == TypedBucket::Maps && Dice::new(self.cluster.seed, "small maps").one_in(4) {
+            policy.siblings_max = 3;
+        }
         // A number that a bucket has had needs all nodes, and the other workloads must not wait for them.
         let is_first = self.cluster.history.borrow().commands.iter().all(|command| command.empties != Some(bucket));
         if self.load.has_redis && bucket == TypedBucket::Registers && is_first {
@@ -41,7 +44,7 @@ impl MetadataCommands<'_> {
         let is_done = self.record("command: bucket create", Some(sets), None, create).await;
         // A node without a majority confirms the bucket that it knows, which may have changed since. That sets nothing.
         let history = &mut *self.cluster.history.borrow_mut();
-        let mut earlier = history.metadata[..known].iter().flat_map(|(_, metadata)| &metadata.buckets);
+        let mut earlier = history.metadata.iter().take(known).flat_map(|(_, metadata)| &metadata.buckets);
         if let Some(created) = created
             && !history.faults.is_empty()
             && earlier.any(|bucket| bucket.id == created.id && bucket.value_len_max == created.value_len_max)
@@ -73,6 +76,7 @@ impl MetadataCommands<'_> {
             rate_limit: limits.map(|(_, rate)| rate),
             redis_database: None,
             redis_atomicity: None,
+            ttl_delay_ms: None,
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));

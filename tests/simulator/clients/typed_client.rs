@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::{Condition, Explain, ExplainStep, RequestError};
-use cartwheel_client::{Bucket, Client, Context, Error, QuorumKind, Written};
+use cartwheel_client::{Attributes, Bucket, Client, Context, Error, FieldType, QuorumKind, Written};
 use futures::TryStreamExt;
 
 use super::cluster::Cluster;
@@ -26,6 +26,7 @@ pub(super) enum Plain {
     Add(Vec<String>),
     Remove(Vec<String>),
     Increment(i64),
+    UpdateMap { removed: Vec<String>, values: Vec<(String, String)>, increments: Vec<(String, i64)> },
 }
 
 /// An acknowledged write, with its total if it is an increment.
@@ -36,6 +37,7 @@ impl TypedWrite {
     pub(super) fn to(key: &BucketKey, is_strict: bool) -> Self {
         Self {
             key: key.clone(),
+            request: 0,
             span: Span::begin(Duration::ZERO),
             adds: None,
             takes: Takes::Nothing,
@@ -70,7 +72,7 @@ impl TypedClient {
         };
         let (span, object) = self.timed(get).await;
         let object = object.inspect_err(|error| self.cluster.note(&format!("get {key}: {error}"))).ok()?;
-        let shows = Shows::Items(items_of(key, object.values.iter().map(|value| &value.bytes)));
+        let shows = Shows::Items(items_of(key, object.values.iter().map(|value| (&value.bytes, &value.attributes))));
         self.cluster.happened("a typed read that was answered");
         Some((self.read(key, span, (shows, sees), &object.context), object.context))
     }
@@ -130,7 +132,7 @@ impl TypedClient {
         let history = &self.cluster.history;
         let first = history.borrow().typed_writes.len();
         for write in &mut writes {
-            write.span = Span::begin(self.cluster.now());
+            (write.request, write.span) = (first, Span::begin(self.cluster.now()));
             history.borrow_mut().typed_keys.insert(write.key.clone());
             history.borrow_mut().typed_writes.push(write.clone());
         }
@@ -168,11 +170,17 @@ impl TypedClient {
     ) {
         let one = |element: &String| (found == 0 || found == elements).then(|| Shows::One(element.clone(), found > 0));
         let (shows, has_quorum) = match (&write.takes, &write.adds, total) {
+            (_, item, _) if TypedBucket::of(&write.key) == Some(TypedBucket::Maps) => {
+                let counter = item.as_ref().and_then(|item| item.split_once('#')).zip(total);
+                let shown = |((field, _), total): ((&str, _), i64)| {
+                    let items = if total == 0 { Vec::new() } else { increments_of(field, &total.to_string()) };
+                    Shows::Field(field.to_owned(), items)
+                };
+                (counter.map(shown), write.is_informed)
+            }
             // An increment may have expired at once.
             (_, _, Some(0)) => (Some(Shows::Items(Vec::new())), write.is_informed),
-            (_, _, Some(total)) => {
-                (Some(Shows::Items(items_of(&write.key, [total.to_string().into()].iter()))), write.is_informed)
-            }
+            (_, _, Some(total)) => (Some(Shows::Items(bits_of(&total.to_string()))), write.is_informed),
             (Takes::Element(element), ..) => (one(element), true),
             (_, Some(element), _) if TypedBucket::of(&write.key) == Some(TypedBucket::Sets) && !write.is_retried => {
                 (one(element), write.is_informed)
@@ -238,17 +246,30 @@ impl TypedClient {
     }
 }
 
-/// The values as text; for a counter, the numbers of the bits of its total.
-pub(super) fn items_of<'a>(key: &BucketKey, values: impl Iterator<Item = &'a Bytes>) -> Vec<String> {
-    let texts = values.map(|value| String::from_utf8_lossy(value).into_owned());
-    if TypedBucket::of(key) != Some(TypedBucket::Counters) {
-        return texts.collect();
+/// The values as text; for a counter, the numbers of the bits of its total; for a map, both with the names of fields.
+pub(super) fn items_of<'a>(key: &BucketKey, values: impl Iterator<Item = (&'a Bytes, &'a Attributes)>) -> Vec<String> {
+    let mut items = Vec::new();
+    for (value, attributes) in values {
+        let text = String::from_utf8_lossy(value).into_owned();
+        match (TypedBucket::of(key), FieldType::of(attributes)) {
+            (Some(TypedBucket::Counters), _) => items.extend(bits_of(&text)),
+            (Some(TypedBucket::Maps), Some((FieldType::Counter, field))) => items.extend(increments_of(field, &text)),
+            (Some(TypedBucket::Maps), Some((FieldType::Value, field))) => items.push(format!("{field}={text}")),
+            _ => items.push(text),
+        }
     }
-    let bits = |text: String| match text.trim_start_matches('-').parse::<u128>() {
+    items
+}
+
+fn bits_of(total: &str) -> Vec<String> {
+    match total.trim_start_matches('-').parse::<u128>() {
         Ok(total @ 1..) => (0..u128::BITS).filter(|bit| total >> bit & 1 == 1).map(|bit| bit.to_string()).collect(),
-        _ => vec![format!("the total {text}")],
-    };
-    texts.flat_map(bits).collect()
+        _ => vec![format!("the total {total}")],
+    }
+}
+
+fn increments_of(field: &str, total: &str) -> Vec<String> {
+    bits_of(total).iter().map(|bit| format!("{field}#{bit}")).collect()
 }
 
 fn is_informed(explain: &Explain) -> bool {
@@ -262,6 +283,10 @@ fn name_of(write: &TypedWrite) -> &'static str {
     match (TypedBucket::of(&write.key), &write.takes, &write.adds) {
         (_, Takes::All, None) => "a plain delete",
         (_, Takes::All, Some(_)) => "a plain overwrite",
+        (_, Takes::Field(_), _) => "a removal of a map's field",
+        (_, Takes::OtherValues, _) => "a value that is set in a map",
+        (Some(TypedBucket::Maps), _, Some(_)) => "an increment in a map",
+        (Some(TypedBucket::Maps), _, None) => "a delete of a map",
         (Some(TypedBucket::Sets), Takes::Element(_), _) => "a remove from a set",
         (Some(TypedBucket::Sets), _, Some(_)) => "an add to a set",
         (Some(TypedBucket::Sets), _, None) => "a delete of a set",

@@ -1,10 +1,10 @@
-//! A client of sets, counters, expiry, conditions and scans. It works on few keys and elements, so that clients collide.
+//! A client of sets, counters, maps, expiry, conditions and scans. It works on few keys and elements, so that clients collide.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::Condition;
-use cartwheel_client::{Context, Error, Written};
+use cartwheel_client::{Context, Error, MapUpdate, Written};
 use futures::future::{LocalBoxFuture, OptionFuture, join_all, join3};
 use futures::{FutureExt, TryFutureExt};
 
@@ -114,7 +114,7 @@ impl TypedWorker<'_> {
         let (bucket, slot) = (*self.dice.pick(&self.load.buckets), self.dice.below(2));
         let key = match bucket {
             TypedBucket::Registers => return self.registers().await,
-            TypedBucket::Counters => self.counter(slot).0,
+            TypedBucket::Counters | TypedBucket::Maps => self.counter(bucket, slot).0,
             TypedBucket::Files => {
                 BucketKey::new(bucket.name(), self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc", SESSION]))
             }
@@ -140,6 +140,7 @@ impl TypedWorker<'_> {
                 self.plain(&key, Plain::Add(elements), ttl).await;
             }
             (_, TypedBucket::Counters) => self.increment(slot).await,
+            (_, TypedBucket::Maps) => self.update_map(slot).await,
             (36.., _) => {
                 let (ttl, value) = (self.ttl(), self.value());
                 self.plain(&key, Plain::Replace(value), ttl).await;
@@ -284,6 +285,12 @@ impl TypedWorker<'_> {
                 let increment = with_ttl!(self, write, ttl, bucket.counter(key).add(delta));
                 increment.send().map_ok(|counted| Some((counted.written, Some(counted.total)))).boxed_local()
             }
+            Plain::UpdateMap { removed, values, increments } => {
+                let update = removed.into_iter().fold(bucket.map(key).update(), MapUpdate::remove);
+                let update = values.into_iter().fold(update, |update, (name, value)| update.set(name, value));
+                let update = increments.into_iter().fold(update, |update, (name, delta)| update.increment(name, delta));
+                with_ttl!(self, write, ttl, update).send().map_ok(|done| Some((done.written, done.total))).boxed_local()
+            }
             Plain::Expire => {
                 self.cluster.happened("a change of an expiry");
                 let expire = if let Ttl::Own(ttl) = ttl { bucket.expire(key, ttl) } else { bucket.persist(key) };
@@ -299,21 +306,45 @@ impl TypedWorker<'_> {
 
     /// The first counter rises and has short windows; the second one falls and outlasts the run.
     async fn increment(&mut self, slot: u64) {
-        let (key, bit) = self.counter(slot);
-        let ttl = match (self.load.short_ttl, slot) {
-            (None, _) => Ttl::OfBucket,
-            (Some(short), 0) => Ttl::Own(short),
-            (Some(_), _) => *self.dice.pick(&[Ttl::Own(LONG_TTL), Ttl::Never]),
-        };
+        let ((key, bit), ttl) = (self.counter(TypedBucket::Counters, slot), self.ttl_of_counter(slot));
         self.plain(&key, Plain::Increment(if slot == 0 { 1 << bit } else { -(1 << bit) }), ttl).await;
     }
 
-    /// The key of a slot's current counter, and its first unused bit.
-    fn counter(&self, slot: u64) -> (BucketKey, usize) {
-        let (name, prefix) = (TypedBucket::Counters.name(), format!("key-{slot}-"));
+    fn ttl_of_counter(&mut self, slot: u64) -> Ttl {
+        match (self.load.short_ttl, slot) {
+            (None, _) => Ttl::OfBucket,
+            (Some(short), 0) => Ttl::Own(short),
+            (Some(_), _) => *self.dice.pick(&[Ttl::Own(LONG_TTL), Ttl::Never]),
+        }
+    }
+
+    /// Removes, sets and increments any of four fields, and at least one.
+    async fn update_map(&mut self, slot: u64) {
+        let (key, bit) = self.counter(TypedBucket::Maps, slot);
+        let (mut removed, mut values, mut increments) = (Vec::new(), Vec::new(), Vec::new());
+        while removed.len() + values.len() + increments.len() == 0 {
+            for (field, is_counter) in [("note", false), ("gift", false), ("milk", true), ("eggs", true)] {
+                if self.dice.one_in(20) {
+                    removed.push(field.to_owned());
+                }
+                match (self.dice.one_in(5), is_counter) {
+                    (true, true) => increments.push((field.to_owned(), 1 << (bit + increments.len()))),
+                    (true, false) => values.push((field.to_owned(), self.value())),
+                    (false, _) => {}
+                }
+            }
+        }
+        let ttl = if increments.is_empty() { self.ttl() } else { self.ttl_of_counter(slot) };
+        self.plain(&key, Plain::UpdateMap { removed, values, increments }, ttl).await;
+    }
+
+    /// The key of a slot's current counter or map, and its first unused bit. The next bit is unused too.
+    fn counter(&self, bucket: TypedBucket, slot: u64) -> (BucketKey, usize) {
+        let (name, prefix) = (bucket.name(), format!("key-{slot}-"));
         let is_own = |write: &&TypedWrite| *write.key.bucket == *name && write.key.key.starts_with(&prefix);
         let history = self.cluster.history.borrow();
-        let used = history.typed_writes.iter().filter(is_own).filter(|write| write.adds.is_some()).count();
+        let is_increment = |write: &&TypedWrite| write.adds.is_some() && write.takes == Takes::Nothing;
+        let used = history.typed_writes.iter().filter(is_own).filter(is_increment).count();
         (BucketKey::new(name, &format!("{prefix}{}", used / INCREMENTS_MAX)), used % INCREMENTS_MAX)
     }
 
@@ -373,8 +404,19 @@ fn writes_of(write: &TypedWrite, plain: &Plain) -> Vec<TypedWrite> {
         Plain::Add(elements) => elements.iter().map(|element| of(Some(element), Takes::Nothing)).collect(),
         Plain::Remove(elements) => elements.iter().map(|element| of(None, Takes::Element(element.clone()))).collect(),
         Plain::Increment(delta) => vec![of(Some(&delta.trailing_zeros().to_string()), Takes::Nothing)],
+        Plain::UpdateMap { removed, values, increments } => {
+            let mut writes = Vec::from_iter(removed.iter().map(|field| of(None, Takes::Field(field.clone()))));
+            for (field, value) in values {
+                writes.push(of(Some(&format!("{field}={value}")), Takes::OtherValues));
+            }
+            for (field, delta) in increments {
+                writes.push(of(Some(&format!("{field}#{}", delta.trailing_zeros())), Takes::Nothing));
+            }
+            writes
+        }
     }
 }
+
 const WORKERS: u64 = 2;
 
 /// The typed workload, the same for all clients and operators of a run.
@@ -390,6 +432,7 @@ impl TypedLoad {
             (Feature::Files, TypedBucket::Files),
             (Feature::Cache, TypedBucket::Cache),
             (Feature::Registers, TypedBucket::Registers),
+            (Feature::Maps, TypedBucket::Maps),
         ];
         let short_ttl = features.has(Feature::Expiry).then_some(secs(dice.between(2, 8)));
         Self(Workload {

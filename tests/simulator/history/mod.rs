@@ -45,7 +45,7 @@ pub use read::Read;
 pub use read::{Excerpt, Page};
 pub use register::{Does, Expects, RegisterCall, Told};
 pub use span::{NEVER, START, Span};
-pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
+pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite, field_of};
 pub use write::ContextDigest;
 pub use write::{Outcome, Write};
 

@@ -1,7 +1,8 @@
-//! Operations on sets, counters, and values with expiry or conditions.
+//! Operations on sets, counters, maps, and values with expiry or conditions.
 //!
 //! Every key is described as a set of *items*: the elements of a set, the unique values of a key, or the increments of
-//! a counter. Each increment is another power of two, so a total tells exactly which increments it includes.
+//! a counter. Each increment is another power of two, so a total tells exactly which increments it includes. The items
+//! of a map are `FIELD=VALUE` and `FIELD#BIT`.
 
 use std::time::Duration;
 
@@ -28,16 +29,19 @@ pub enum TypedBucket {
     Cache,
     /// Linearizable and ordered.
     Registers,
+    /// Maps of values and counters.
+    Maps,
 }
 
 impl TypedBucket {
-    const ALL: [Self; 5] = [Self::Registers, Self::Sets, Self::Counters, Self::Files, Self::Cache];
+    const ALL: [Self; 6] = [Self::Maps, Self::Registers, Self::Sets, Self::Counters, Self::Files, Self::Cache];
 
     /// The name in the cluster.
     pub fn name(self) -> &'static str {
         match self {
             Self::Sets => "sets",
             Self::Counters => "counters",
+            Self::Maps => "maps",
             Self::Files => "files",
             Self::Cache => "cache",
             Self::Registers => "registers",
@@ -56,6 +60,7 @@ impl TypedBucket {
             value_type: match self {
                 Self::Sets => ValueType::Set,
                 Self::Counters => ValueType::Counter,
+                Self::Maps => ValueType::Map,
                 Self::Files | Self::Cache | Self::Registers => ValueType::Bytes,
             },
             conflict: match self {
@@ -77,6 +82,8 @@ impl TypedBucket {
 pub struct TypedWrite {
     /// The key.
     pub key: BucketKey,
+    /// The number of its request, which may have further writes.
+    pub request: usize,
     /// The time and outcome.
     pub span: Span,
     /// The item that the write adds.
@@ -106,6 +113,10 @@ pub enum Takes {
     Nothing,
     /// The adds of one element of a set.
     Element(String),
+    /// The items of one field of a map that the write finds when it reads that field.
+    Field(String),
+    /// The other values of the field of a map that the write sets.
+    OtherValues,
     /// All items that the write finds when it reads its key.
     All,
     /// The items that the read with this index has shown: the write has its context.
@@ -134,6 +145,8 @@ pub struct TypedRead {
 pub enum Shows {
     /// Exactly these items.
     Items(Vec<String>),
+    /// Exactly these items in this field of a map.
+    Field(String, Vec<String>),
     /// No items but these.
     AtMost(Vec<String>),
     /// Whether this one item is there.
@@ -151,4 +164,9 @@ pub enum Sees {
     StrictWrites,
     /// All: the cluster has healed.
     Everything,
+}
+
+/// The field of a map's item; empty for any other item.
+pub fn field_of(item: &str) -> &str {
+    item.split_once(['=', '#']).map_or("", |(field, _)| field)
 }

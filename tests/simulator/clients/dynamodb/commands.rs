@@ -31,6 +31,11 @@ pub(in crate::clients) async fn change_table(cluster: &Cluster, client: &Client,
             let event = if schema.ttl.is_none() { "command: time to live on" } else { "command: time to live off" };
             send(sdk, event, "UpdateTimeToLive", json!({"TableName": table, "TimeToLiveSpecification": ttl})).await;
         }
+        // The checker allows an item at any time after its expiry, until the audit.
+        (10, _) if load.short_ttl.is_some() => {
+            let update = BucketUpdate { ttl_delay_ms: Some(1000 * sdk.dice.below(4)), ..BucketUpdate::default() };
+            _ = cluster.command("command: time to live delay", table, client.update_bucket(table, update).await);
+        }
         _ => toggle_index(sdk, table, &schema, BY_SHAPE).await,
     }
 }
