@@ -6,32 +6,18 @@ import json
 import os
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
 
-from cart import CODEC, Cart, merge
-from cartwheel_client import Client, Error, InvalidRequest, OutcomeUnknown, Unavailable
+from cartwheel_client import Client, Error, InvalidRequest, OutcomeUnknown, SetFull, Unavailable
 
-ITEM_BYTES_MAX = 200
+QUANTITY_MAX = 999
 
 
 class CartService(ThreadingHTTPServer):
     def __init__(self, port: int, client: Client) -> None:
         super().__init__(("127.0.0.1", port), Handler)
-        self.carts = client.bucket("default", codec=CODEC)
-
-    def show(self, name: str) -> Cart:
-        return merge(self.carts.get(f"carts/{name}", notfound_ok=True).values)
-
-    def apply(self, name: str, change: Cart) -> Cart:
-        """A change is a small cart that is merged in, so applying it twice does no harm."""
-        # With `notfound_ok`, a cart whose owners are all unreachable starts empty. That version
-        # and the unreachable one become siblings later, and the next read merges them.
-        updated = self.carts.update(
-            f"carts/{name}",
-            lambda cart: merge([cart or Cart(), change]),
-            resolve=merge,
-            notfound_ok=True,
-        )
-        return updated.value
+        # A cart is a map with a counter for each item. One node is enough to read and change it.
+        self.carts = client.create_bucket("carts", type="map", r=1, w=1)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -39,37 +25,39 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         try:
-            self._reply(HTTPStatus.OK, self._route().lines)
+            self._reply(HTTPStatus.OK, self._route())
         except LookupError:
             self._reply(HTTPStatus.NOT_FOUND, {"error": "no such route"})
-        except (ValueError, InvalidRequest) as error:
+        except (ValueError, InvalidRequest, SetFull) as error:
             self._reply(HTTPStatus.BAD_REQUEST, {"error": str(error)})
-        except (OutcomeUnknown, Unavailable) as error:
-            # Every request is idempotent, so the browser may repeat it in both cases.
+        except OutcomeUnknown as error:
+            # A repeated addition could count twice, so the customer has to look at the cart.
+            self._reply(HTTPStatus.GATEWAY_TIMEOUT, {"error": str(error)})
+        except Unavailable as error:
             self._reply(HTTPStatus.SERVICE_UNAVAILABLE, {"error": str(error)})
         except Error as error:
             self._reply(HTTPStatus.INTERNAL_SERVER_ERROR, {"error": str(error)})
 
-    do_PUT = do_DELETE = do_GET
+    do_POST = do_DELETE = do_GET
 
-    def _route(self) -> Cart:
-        match [self.command, *self.path.strip("/").split("/")]:
+    def _route(self) -> object:
+        carts = self.server.carts
+        match [self.command, *map(unquote, self.path.strip("/").split("/"))]:
             case ["GET", "carts", name]:
-                return self.server.show(name)
-            case ["PUT", "carts", name, line]:
-                return self.server.apply(name, Cart(lines={line: self._item()}))
-            case ["DELETE", "carts", name, line]:
-                return self.server.apply(name, Cart(removed=frozenset([line])))
+                # With `notfound_ok`, a cart whose owners are all unreachable looks empty.
+                return carts.map(name).get(notfound_ok=True)
+            case ["POST", "carts", name, item]:
+                return {item: carts.map(name).increment(item, self._quantity())}
+            case ["DELETE", "carts", name, item]:
+                return {"removed": carts.map(name).remove(item)}
         raise LookupError
 
-    def _item(self) -> str:
+    def _quantity(self) -> int:
         length = int(self.headers.get("Content-Length", 0))
-        if not 0 < length <= ITEM_BYTES_MAX:
-            raise ValueError(f"the body must name an item in 1 to {ITEM_BYTES_MAX} bytes")
-        body = self.rfile.read(length)
-        if len(body) < length:
-            raise ValueError("the body is incomplete")
-        return body.decode()
+        body = self.rfile.read(length) if 0 < length <= len(str(QUANTITY_MAX)) else b""
+        if len(body) != length or not body.isdigit() or not 0 < int(body) <= QUANTITY_MAX:
+            raise ValueError(f"the body must be a quantity from 1 to {QUANTITY_MAX}")
+        return int(body)
 
     def _reply(self, status: HTTPStatus, body: object) -> None:
         data = json.dumps(body).encode() + b"\n"

@@ -1,7 +1,6 @@
 """The cart service on both sides of a network partition."""
 
 import contextlib
-import itertools
 import json
 import os
 import subprocess
@@ -13,7 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from cart import Cart, merge
 from cartwheel_client import Client, Unavailable
 from cartwheel_client.testing import LocalCluster
 
@@ -33,9 +31,9 @@ def service(endpoints: list[str]) -> Iterator[str]:
             process.terminate()
 
 
-def call(method: str, url: str, item: str = "") -> Any:
+def call(method: str, url: str, body: str = "") -> Any:
     """Raises unless the service answers 200 at the first try."""
-    request = urllib.request.Request(url, item.encode() or None, method=method)
+    request = urllib.request.Request(url, body.encode() or None, method=method)
     without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with without_proxy.open(request, timeout=60) as response:
         return json.load(response)
@@ -60,28 +58,31 @@ def is_cut_off(cluster: LocalCluster, node: int) -> bool:
 
 def test_both_sides_of_a_partition_take_orders(tmp_path: Path) -> None:
     with (
-        LocalCluster(tmp_path, nodes=5, cuttable=True) as cluster,
-        service(cluster.endpoints[:3]) as east,
-        service(cluster.endpoints[3:]) as west,
+        LocalCluster(tmp_path, cuttable=True) as cluster,
+        service(cluster.endpoints[:1]) as east,
+        service(cluster.endpoints[2:]) as west,
         ThreadPoolExecutor(len(CUSTOMERS)) as threads,
     ):
 
+        def fill(name: str) -> None:
+            call("POST", f"{east}/{name}/milk", "5")
+            call("POST", f"{east}/{name}/jam", "1")
+
         def shop(name: str) -> None:
-            call("PUT", f"{east}/{name}/2", "eggs")
-            assert "eggs" not in call("PUT", f"{west}/{name}/3", "tea").values()
-            call("DELETE", f"{west}/{name}/1")
+            assert call("POST", f"{east}/{name}/milk", "2") == {"milk": 7}
+            call("POST", f"{east}/{name}/eggs", "6")
+            assert call("POST", f"{west}/{name}/eggs", "4") == {"eggs": 4}
+            assert call("DELETE", f"{west}/{name}/milk") == {"removed": 1}
+            call("DELETE", f"{west}/{name}/jam")
+            assert call("GET", f"{west}/{name}") == {"eggs": 4}
 
-        def is_merged(shop: str, name: str) -> bool:
-            return bool(call("GET", f"{shop}/{name}") == {"2": "eggs", "3": "tea"})
+        def all_have(cart: dict[str, int]) -> bool:
+            urls = (f"{side}/{name}" for side in (east, west) for name in CUSTOMERS)
+            return all(call("GET", url) == cart for url in urls)
 
-        list(threads.map(lambda name: call("PUT", f"{east}/{name}/1", "milk"), CUSTOMERS))
-        with cluster.cut(4, 5):
-            eventually(lambda: is_cut_off(cluster, 4))
+        list(threads.map(fill, CUSTOMERS))
+        eventually(lambda: all_have({"jam": 1, "milk": 5}))
+        with cluster.cut(3):
+            eventually(lambda: is_cut_off(cluster, 3))
             list(threads.map(shop, CUSTOMERS))
-        eventually(lambda: all(is_merged(at, name) for at in (east, west) for name in CUSTOMERS))
-
-
-def test_a_merge_ignores_order_grouping_and_repetition() -> None:
-    carts = [Cart({"1": "milk", "2": "eggs"}), Cart({"2": "tea"}), Cart(removed=frozenset("1"))]
-    for a, b, c in itertools.permutations(carts):
-        assert merge([merge([a, b]), c, a]) == Cart({"2": "tea"}, frozenset("1"))
+        eventually(lambda: all_have({"eggs": 10, "milk": 2}))
