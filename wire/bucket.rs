@@ -83,6 +83,27 @@ pub struct Bucket {
     /// The schema, if the bucket is a table of the DynamoDB API. Needs cluster version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub table: Option<Arc<TableSchema>>,
+    /// How long the bucket's history keeps a change, in milliseconds; zero for a bucket without a history. Needs cluster
+    /// version 3.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub history_ms: u64,
+    /// Rises when the history is turned on or off, and is odd while it is on. It is 1 only if the bucket has had its
+    /// history since it was empty. The nodes set this field.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub history_number: u32,
+    /// Set if the nodes keep this bucket after its deletion or truncation, for the retention of its history.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub deletion: Option<Box<Deletion>>,
+}
+
+/// The deletion or truncation of a bucket with a history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Deletion {
+    /// The name that the bucket had.
+    pub name: String,
+    /// In milliseconds since 1970.
+    pub time_ms: u64,
 }
 
 fn is_default(atomicity: &RedisAtomicity) -> bool {
@@ -196,6 +217,9 @@ impl Bucket {
             partitioned: false,
             redis_atomicity: RedisAtomicity::Transaction,
             table: None,
+            history_ms: 0,
+            history_number: 0,
+            deletion: None,
         }
     }
 
@@ -222,7 +246,7 @@ impl Bucket {
 
     /// Whether the nodes create and delete this bucket together with the buckets that need it.
     pub fn is_derived(&self) -> bool {
-        self.holds_transactions() || self.serves_tables()
+        self.holds_transactions() || self.serves_tables() || self.holds_history()
     }
 
     /// The keyspace whose replication the bucket follows.
@@ -273,7 +297,8 @@ impl Bucket {
     /// Whether this bucket has the policy `wanted`, apart from its id and a later change of n. So an application that
     /// creates its buckets at each start keeps working after a change of replication.
     pub fn is_policy_of(&self, wanted: &Self) -> bool {
-        let mut wanted = Self { id: self.id, ..wanted.clone() }.resolved();
+        let mut wanted = Self { id: self.id, ..wanted.clone() }.resolved().with_first_history();
+        wanted.history_number = self.history_number;
         if wanted.keyspace() == Keyspace::OWN && Keyspace::unshared(wanted.n).any(|own| own == self.keyspace()) {
             wanted.keyspace = Some(self.keyspace());
         }
@@ -287,6 +312,13 @@ impl Bucket {
             && (1..=limits::N_MAX).contains(&self.n)
             && Self::of_transactions(self.keyspace()).with_n(self.n).is_policy_of(self)
         {
+            return Ok(());
+        }
+        if let Some(deletion) = &self.deletion {
+            return Self { name: deletion.name.clone(), deletion: None, ..self.clone() }.check(members);
+        }
+        // Its values are larger than a client's may be.
+        if self.holds_history() && self.is_linearizable() && (1..=limits::N_MAX).contains(&self.n) {
             return Ok(());
         }
         // An internal bucket may have its reserved name only if it is linearizable, has no TTL and is no Redis
@@ -311,6 +343,7 @@ impl Bucket {
         }
         self.check_quorum()?;
         self.check_feed()?;
+        self.check_history()?;
         if self.is_linearizable() {
             self.check_linearizable()?;
         }
@@ -495,6 +528,8 @@ pub enum BucketError {
     DatabaseWithSiblings,
     #[error("a Redis database can't be partitioned, since Redis keys have no partition key: use another bucket")]
     PartitionedDatabase,
+    #[error("a history needs {needs}")]
+    History { needs: &'static str },
     #[error("the bucket of a DynamoDB table always has {needs}")]
     Table { needs: &'static str },
     /// A limit of the bucket is over the largest allowed value.

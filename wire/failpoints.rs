@@ -406,6 +406,8 @@ planted_bugs! {
     ReportAnExpiryOnce,
     /// The rewrite of a register's version enters the change log as a change.
     ReportRewrites,
+    /// An owner logs that anti-entropy has dropped the tombstone of a register, which another owner has purged.
+    ReportAPurge,
     /// A store without a fence has no tentative votes, so each get writes its register again.
     RewriteUntilFenced,
     /// Both of the last two: the get of an event causes the next event.
@@ -562,6 +564,44 @@ planted_bugs! {
     DropUnsettledResets,
     /// The update of a map ignores the versions that only its read has found.
     UpdateFieldsWithoutTheRead,
+    /// A drainer replaces a segment that a rival has put.
+    OverwriteASegment,
+    /// A drainer trims the outboxes before it puts their segment.
+    TrimBeforeAppend,
+    /// A drainer that begins does not trim the changes of the last segment.
+    ReadBeforeTrim,
+    /// A trim also removes the later changes that have the same timestamp.
+    TrimByTimestamp,
+    /// A reader of a history skips the segments that the retention has deleted.
+    IgnoreTheFirstSegment,
+    /// A full outbox drops its changes, and takes the write.
+    DropAFullOutbox,
+    /// The change feed of a bucket with a history compares versions, which a put and a delete leave at zero.
+    LogOnlyNewVersions,
+    /// A drainer's read of all keys leaves out the tombstones.
+    ReadAllWithoutTombstones,
+    /// A change gets its proposer's time, even if its key has a later timestamp.
+    LetATimestampFall,
+    /// A commit has the least timestamp of its keys, and not the greatest.
+    CommitBelowItsKeys,
+    /// An expiry leaves no change in the outbox.
+    ExpireWithoutAChange,
+    /// A transaction commits without a look at the floors of its histories.
+    CommitBelowTheFloor,
+    /// A drainer closes the floor with a page of the feed that has not caught up.
+    CloseWithALaggingPage,
+    /// A late change keeps its timestamp, although that is closed.
+    KeepAClosedTimestamp,
+    /// The closing of the present ignores changes with later timestamps.
+    CloseBelowTheNewestChange,
+    /// A restore to a time does not undo the changes that were made during its copy.
+    UndoOnlyUntilTheCopy,
+    /// A restore takes the value of a copied register, whose last changes may never have been chosen.
+    RestoreWithTheOutbox,
+    /// A proposer that has not heard of a deletion goes on writing the deleted bucket.
+    WriteADeletedBucket,
+    /// The change feed does not log the Prepare of a write.
+    OmitPreparesFromTheFeed,
 }
 
 #[cfg(feature = "failpoints")]

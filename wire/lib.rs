@@ -11,6 +11,7 @@ pub mod entropy;
 pub mod failpoints;
 pub mod failure;
 pub mod fixed_settings;
+pub mod history_buckets;
 pub mod key;
 pub mod keyspace;
 pub mod layout;

@@ -435,3 +435,19 @@ pub const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The records from which a Merkle leaf is compared in parts, as the leaf of a large partition key is.
 pub const LEAF_PART_RECORDS: usize = 4096;
+
+/// How long a bucket may keep its history.
+pub const HISTORY_RETENTIONS_MS: std::ops::RangeInclusive<u64> = FEED_RETENTIONS_MS;
+
+/// The most buckets with a history, deleted ones included. One node may drain them all, and holds a segment of each in memory.
+pub const HISTORIES_MAX: usize = 128;
+
+/// The largest `value_len_max` of a bucket with a history, whose records also hold old values.
+pub const HISTORY_VALUE_LEN_MAX: u32 = 2 * 1024 * 1024;
+
+/// The size from which a key's outbox refuses writes. Every write of the key replicates the whole outbox.
+pub const OUTBOX_LEN_MAX: usize = 1024 * 1024;
+
+/// The longest segment of a history: a full outbox, a value of `VALUE_LEN_CEILING` from before the history, and the
+/// key's next value.
+pub const SEGMENT_LEN_MAX: u32 = 12 * 1024 * 1024;

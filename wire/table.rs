@@ -11,6 +11,9 @@ const SCHEMA_LEN_MAX: usize = 64 * 1024;
 /// 366 days, far below the age of five years from which an expiry is ignored.
 const TTL_DELAY_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
 
+/// The least retention of a stream's records, and the time for which a disabled stream stays readable: DynamoDB's 24 hours.
+pub const STREAM_RETENTION_MS: u64 = 24 * 3600 * 1000;
+
 /// The number of an index is its position, plus this much for each revision before its creation.
 const NUMBERS_PER_REVISION: u32 = 32;
 
@@ -32,6 +35,13 @@ pub struct TableSchema {
     /// How long an item stays readable after the expiry in its attribute. It outlasts a change of `ttl`.
     #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
     pub ttl_delay_ms: u64,
+    /// The newest stream, which may be disabled. Needs cluster version 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub stream: Option<TableStream>,
+    /// Whether only the stream needs the table's history, which then ends with the stream. Otherwise a history is the
+    /// table's point-in-time recovery.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub is_history_for_stream: bool,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -94,6 +104,64 @@ pub struct TimeToLive {
     pub is_backfilling: bool,
 }
 
+/// A DynamoDB stream: a range of the segments of the table's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TableStream {
+    pub view: StreamView,
+    /// In milliseconds since 1970. It is the label in the stream's ARN, so no earlier stream of the table has had it.
+    pub created_ms: u64,
+    /// Earlier segments have the changes from before the stream.
+    pub first_segment: u64,
+    /// `None` while the stream is enabled.
+    pub end: Option<StreamEnd>,
+}
+
+/// The images of an item that a stream's records have beside the keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum StreamView {
+    KeysOnly,
+    NewImage,
+    OldImage,
+    NewAndOldImages,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StreamEnd {
+    /// When the stream was disabled, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// The number after the stream's last segment.
+    pub segment: u64,
+}
+
+impl TableStream {
+    /// A stream from the start of a history, with a later label than the `previous` one.
+    pub fn new(view: StreamView, now_ms: u64, previous: Option<Self>) -> Self {
+        let created_ms = now_ms.max(previous.map_or(0, |stream| stream.created_ms.saturating_add(1)));
+        Self { view, created_ms, first_segment: 1, end: None }
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.end.is_none()
+    }
+
+    /// Whether the stream has been disabled for its whole retention.
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        self.end.is_some_and(|end| end.time_ms.saturating_add(STREAM_RETENTION_MS) < now_ms)
+    }
+
+    /// Makes a new stream begin at a segment, or a disabled stream end before it.
+    pub fn switch_at(&mut self, segment: u64) {
+        match &mut self.end {
+            Some(end) => end.segment = segment,
+            None => self.first_segment = segment,
+        }
+    }
+}
+
 impl KeySchema {
     /// The partition key, and then the sort key if there is one.
     pub fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
@@ -128,9 +196,11 @@ impl TableSchema {
     }
 
     /// Makes this the schema of a restored table. A backup is no snapshot, so each global index needs a backfill. The time
-    /// to live is off, as in DynamoDB: it would delete the items that were restored.
+    /// to live is off, as in DynamoDB: it would delete the items that were restored. The stream ends, since its readers
+    /// would take the restored items for the result of its records.
     pub fn prepare_restored(&mut self) {
         self.ttl = None;
+        self.stream = None;
         for index in &mut self.indexes {
             index.is_backfilling = index.is_global;
         }
@@ -144,6 +214,13 @@ impl TableSchema {
             ttl.is_backfilling = true;
         }
         next
+    }
+
+    /// The next revision, for a history that its owner has set. The stream ends if the history does.
+    #[must_use]
+    pub(crate) fn with_own_history(&self, has_history: bool) -> Self {
+        let (stream, revision) = (self.stream.filter(|_| has_history), self.revision.saturating_add(1));
+        Self { stream, is_history_for_stream: false, revision, ..self.clone() }
     }
 
     /// Numbers the indexes that this revision adds, whose numbers are zero.
@@ -163,6 +240,9 @@ impl TableSchema {
         }
         if self.ttl_delay_ms > TTL_DELAY_MS_MAX {
             return Some("a delay of its time to live of at most 366 days");
+        }
+        if self.stream.map_or(self.is_history_for_stream, |stream| stream.first_segment == 0) {
+            return Some("a stream from segment 1 or later, if it has one or its history is for one");
         }
         for (position, index) in self.indexes.iter().enumerate() {
             let is_repeated = self.indexes[..position].iter().any(|other| other.number == index.number);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::bucket::Bucket;
 use crate::limits::{KEY_LEN_CEILING, N_DEFAULT, VALUE_LEN_CEILING};
-use crate::table::TableSchema;
+use crate::table::{STREAM_RETENTION_MS, TableSchema, TableStream};
 use crate::time::WallTime;
 use crate::version::ConflictRule;
 
@@ -13,13 +13,13 @@ pub const TABLES_BUCKET: &str = "@tables";
 
 const INDEXES_PREFIX: &str = "@indexes.";
 
-/// The retention of a feed that only the indexer has asked for. Tombstone GC waits this long, and an indexer that lags
-/// by more reads the whole table again.
-const FEED_RETENTION_MS: u64 = 3600 * 1000;
+/// The retention of a feed that only the indexer or a history has asked for. Tombstone GC waits this long, and an indexer
+/// or a drainer that lags by more reads the whole bucket again.
+pub(crate) const FEED_RETENTION_MS: u64 = 3600 * 1000;
 
 impl Bucket {
     pub fn of_table(name: String, schema: TableSchema) -> Self {
-        Self::of_sorted_registers(name, N_DEFAULT).with_schema(Arc::new(schema))
+        Self::of_sorted_registers(name, N_DEFAULT).with_schema(Arc::new(schema)).with_history_for_stream()
     }
 
     /// The bucket for the entries of a table's global indexes, in the table's keyspace.
@@ -53,6 +53,32 @@ impl Bucket {
             self.feed_retention_ms = FEED_RETENTION_MS;
         }
         Self { table: Some(schema), ..self }
+    }
+
+    /// This policy with the history that its stream needs, and without a history that only a former stream has needed.
+    #[must_use]
+    pub fn with_history_for_stream(mut self) -> Self {
+        let had_history = self.has_history();
+        let Some(schema) = self.table.as_mut().filter(|schema| schema.stream.is_some() || schema.is_history_for_stream)
+        else {
+            return self;
+        };
+        let (has_stream, is_for_stream) = (schema.stream.is_some(), schema.is_history_for_stream || !had_history);
+        Arc::make_mut(schema).is_history_for_stream = has_stream && is_for_stream;
+        let own_ms = if is_for_stream { 0 } else { self.history_ms };
+        self.with_history(if has_stream { own_ms.max(STREAM_RETENTION_MS) } else { own_ms })
+    }
+
+    /// This policy for a truncation, which begins a new history. An enabled stream gets a successor with another ARN.
+    #[must_use]
+    pub fn with_next_stream(mut self, now_ms: u64) -> Self {
+        if let Some(schema) = &mut self.table
+            && let Some(stream) = schema.stream
+        {
+            let next = TableStream::new(stream.view, now_ms, Some(stream));
+            Arc::make_mut(schema).stream = stream.is_enabled().then_some(next);
+        }
+        self.with_history_for_stream()
     }
 
     /// The name of this table's bucket of index entries. It has the id, so no entry outlives a truncation.
@@ -89,6 +115,9 @@ impl Bucket {
         }
         if schema.needs_feed() && !self.has_feed() {
             return Some("a change feed while it has a global index or a backfill");
+        }
+        if schema.stream.is_some() && self.history_ms < STREAM_RETENTION_MS {
+            return Some("a history of at least 24 hours while it has a stream");
         }
         schema.fault()
     }

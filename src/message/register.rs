@@ -30,6 +30,9 @@ pub struct AcceptorItem {
     pub address: Address,
     pub stage: Stage,
     pub request: AcceptorRequest,
+    /// `Some(true)` if the sender knows that the bucket is [deleted](crate::bucket::Bucket::is_deleted).
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub knows_deletion: Option<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -57,13 +57,23 @@ pub enum Step {
     /// Checks the condition, and stores the key's next value as an intent.
     Prepare(Prepare),
     /// Removes the intent of an attempt. The intent is applied if it has the version that the commit names.
-    Resolve { attempt: AttemptId, committed: Option<u64> },
+    Resolve {
+        attempt: AttemptId,
+        committed: Option<u64>,
+        /// The timestamp of the commit.
+        #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+        timestamp_ms: Option<u64>,
+    },
     /// A step for the transaction record.
     Record(AttemptId, RecordStep),
     /// Waits until the key has no intent, and makes other writes wait until a prepare with the same transaction record.
     Reserve(IntentOwner),
     /// Like `Reserve`, but replies `Conflict` instead of waiting. Needs cluster version 3.
     TryReserve(IntentOwner),
+    /// A drainer's step: removes the changes up to a ballot from the outbox of a history. Needs cluster version 3.
+    Trim { history: u32, up_to: u64 },
+    /// Gets the commit floor of the history of the key's bucket. The coordinator's node sends a get in its place.
+    GetFloor,
 }
 
 impl Step {
@@ -71,7 +81,11 @@ impl Step {
     pub fn precedes_the_decision(&self) -> bool {
         matches!(
             self,
-            Self::Prepare(_) | Self::Reserve(_) | Self::TryReserve(_) | Self::Record(_, RecordStep::Begin { .. })
+            Self::Prepare(_)
+                | Self::Reserve(_)
+                | Self::TryReserve(_)
+                | Self::Record(_, RecordStep::Begin { .. })
+                | Self::GetFloor
         )
     }
 }
@@ -111,6 +125,9 @@ pub enum Decision {
         results: Vec<ItemResult>,
         /// The keys and the versions of their intents, until all are resolved.
         intents: Vec<(KeyAddress, u64)>,
+        /// The time of the transaction's changes; `None` unless a key has a history.
+        #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+        timestamp_ms: Option<u64>,
     },
     Failed {
         item: u32,
@@ -134,6 +151,9 @@ pub enum StepReply {
         intent: u64,
         result: ItemResult,
         value: Option<Sibling>,
+        /// The least timestamp of the commit, if the key has a history.
+        #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+        timestamp_ms: Option<u64>,
     },
     /// The key has the intent of another attempt.
     Conflict,
@@ -145,6 +165,8 @@ pub enum StepReply {
     Reserved,
     /// The reply to the prepare of an item of a table, with its encoded `ItemReply`.
     OfItem(Box<Self>, Bytes),
+    /// The timestamp above which a transaction has to commit; zero without a history.
+    Floor(u64),
 }
 
 /// Asks a coordinator whether it is making progress with an attempt.

@@ -43,6 +43,8 @@ fn run_decoders(input: &[u8]) {
         revision: 0,
         is_protected: false,
         ttl_delay_ms: 0,
+        stream: None,
+        is_history_for_stream: false,
         settings: String::new(),
     };
     for old in [None, decode_item(ITEM.as_bytes()).ok()] {

@@ -4,9 +4,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::cdc::{Control, Segment, segment_key};
 use cartwheel::entropy::Entropy;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
+use cartwheel::message::client::RequestError;
 use cartwheel::message::client::{Expiry, ItemAction, ItemCondition, ItemFailure, ItemResult, Sibling};
 use cartwheel::message::register::AcceptorRequest;
 use cartwheel::message::transaction::{
@@ -18,9 +20,11 @@ use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::register::{
     Ballot, Change, DedupPolicy, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange,
 };
+use cartwheel::register::{Outcome, Payload};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{Durability, SliceId, StoredKey};
 use cartwheel::time::WallTime;
+use cartwheel::version::RequestId;
 use cartwheel::version::{ConflictRule, ContextSecret, Record, Stamp};
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use serde::Serialize;
@@ -84,7 +88,7 @@ fn intents_keep_their_form() {
 fn transaction_records_keep_their_form() {
     let begin = || RecordStep::Begin { digest: DIGEST };
     let decide = |decision| RecordStep::Decide { begun: Ballot::start_of(ROUND).0 + 1, decision };
-    let finished = Decision::Committed { results: vec![RESULT], intents: Vec::new() };
+    let finished = Decision::Committed { results: vec![RESULT], intents: Vec::new(), timestamp_ms: None };
     let forms = [
         ("pending", vec![begin()], None),
         ("committed", vec![begin(), decide(committed())], Some(committed())),
@@ -103,6 +107,43 @@ fn transaction_records_keep_their_form() {
         file = file.section(label, &bytes);
     }
     file.check();
+}
+
+#[test]
+fn histories_keep_their_form() {
+    let store = |value: &'static str| Change::Store { value: value.into(), attributes: None, expiry: Expiry::Never };
+    let changes =
+        [store("open"), store("paid"), Change::Nothing].map(|change| Operation { change, ..Operation::get() });
+    let operations = (1..).zip(changes).map(|(id, own)| Operation { request: RequestId::new(id), ..own });
+    let (record, mut outcomes) = proposed_with_history(operations.collect(), 1);
+    let Payload::Outbox(outbox) = *outcomes.pop().unwrap().unwrap().payload.unwrap() else { panic!("no outbox") };
+    let outboxes = vec![("order:7".into(), outbox)];
+    let segment = Segment {
+        cursor: "cursor".into(),
+        written_ms: NOW.0,
+        newest_ms: NOW.0,
+        closed_ms: NOW.0 - 1,
+        after_ms: NOW.0 - 2,
+        beginning: cartwheel::cdc::Beginning::At(NOW.0 - 3),
+        outboxes,
+    };
+    let (intents, timestamp_ms) = (Vec::new(), Some(NOW.0));
+    HexFile::new("history", "The parts of a history: src/register/outbox.rs, src/cdc/segment.rs.")
+        .section("a register with two changes in its outbox", &record)
+        .section("a segment", &encoded(&segment))
+        .section("the key of a segment", &segment_key(12))
+        .section(
+            "a control register",
+            &Control { floor_ms: NOW.0, first: 12, deleted: 9, dropped_ms: NOW.0 - 2, backed_up_ms: NOW.0 - 1 }
+                .encode(),
+        )
+        .section(
+            "the reply to a prepare",
+            &encoded(&StepReply::Prepared { intent: 9, result: RESULT, value: None, timestamp_ms }),
+        )
+        .section("a commit", &encoded(&Decision::Committed { results: vec![RESULT], intents, timestamp_ms }))
+        .section("a resolve", &encoded(&Step::Resolve { attempt: ATTEMPT, committed: Some(9), timestamp_ms }))
+        .check();
 }
 
 pub fn encoded<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Bytes {
@@ -133,8 +174,10 @@ fn steps() -> Vec<(&'static str, Step)> {
         ("prepare a read", Step::Prepare(read)),
         ("reserve a key", Step::Reserve(owner())),
         ("try to reserve a key", Step::TryReserve(owner())),
-        ("apply an intent", Step::Resolve { attempt: ATTEMPT, committed: Some(9) }),
-        ("discard an intent", Step::Resolve { attempt: ATTEMPT, committed: None }),
+        ("apply an intent", Step::Resolve { attempt: ATTEMPT, committed: Some(9), timestamp_ms: None }),
+        ("discard an intent", Step::Resolve { attempt: ATTEMPT, committed: None, timestamp_ms: None }),
+        ("trim an outbox", Step::Trim { history: 1, up_to: 9 }),
+        ("get the floor of a history", Step::GetFloor),
     ];
     steps.extend(record_steps().map(|(label, step)| (label, Step::Record(ATTEMPT, step))));
     steps
@@ -150,18 +193,19 @@ fn record_steps() -> [(&'static str, RecordStep); 5] {
     ]
 }
 
-fn replies() -> [(&'static str, StepReply); 8] {
+fn replies() -> [(&'static str, StepReply); 9] {
     let value = Some(Sibling { value: "5".into(), attributes: None, expires_ms: None });
     let pending = TransactionRecord { attempt: ATTEMPT, digest: DIGEST, decision: None };
-    let prepared = StepReply::Prepared { intent: 9, result: RESULT, value: None };
+    let prepared = StepReply::Prepared { intent: 9, result: RESULT, value: None, timestamp_ms: None };
     [
-        ("prepared", StepReply::Prepared { intent: 9, result: RESULT, value }),
+        ("prepared", StepReply::Prepared { intent: 9, result: RESULT, value, timestamp_ms: None }),
         ("a conflict", StepReply::Conflict),
         ("failed", StepReply::Failed(ItemFailure::ConditionFailed { version: 7 })),
         ("reserved", StepReply::Reserved),
         ("resolved", StepReply::Resolved),
         ("a pending record", StepReply::Record(Some(pending), 5)),
         ("no record", StepReply::Record(None, 0)),
+        ("the floor of a history", StepReply::Floor(1_800_000_000_000)),
         ("of an item of a table", StepReply::OfItem(Box::new(prepared), encode(&ItemReply::default()))),
     ]
 }
@@ -172,7 +216,11 @@ fn owner() -> IntentOwner {
 }
 
 fn committed() -> Decision {
-    Decision::Committed { results: vec![RESULT], intents: vec![(KeyAddress { bucket: BUCKET, key: "milk".into() }, 9)] }
+    Decision::Committed {
+        results: vec![RESULT],
+        intents: vec![(KeyAddress { bucket: BUCKET, key: "milk".into() }, 9)],
+        timestamp_ms: None,
+    }
 }
 
 fn failed() -> Decision {
@@ -200,6 +248,10 @@ fn written_by(changes: Vec<Change>) -> Bytes {
 
 /// The record that a new replica proposes for one batch of operations.
 pub fn proposed(operations: Vec<Operation>) -> Bytes {
+    proposed_with_history(operations, 0).0
+}
+
+fn proposed_with_history(operations: Vec<Operation>, history: u32) -> (Bytes, Vec<Result<Outcome, RequestError>>) {
     let stamp = Stamp::next(NOW, Stamp::ZERO);
     let is_item = operations.iter().any(|operation| matches!(operation.change, Change::Port(_)));
     let dedup = if is_item { DedupPolicy::of_items(60_000) } else { DedupPolicy::of_keys(60_000) };
@@ -216,6 +268,7 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
         dedup,
         out_of_space: None,
         table: None,
+        history,
     };
     let store = MemoryStore::new(MemoryMode::Immediate);
     let mut replica = Replica::new(ShardId(0), ContextSecret::new([7; 16]), 0, &mut Constant);
@@ -226,9 +279,9 @@ pub fn proposed(operations: Vec<Operation>) -> Bytes {
     }
     for effect in &effects {
         if let Effect::Reply { reply: ReplicaReply::Proposed(proposed), .. } = effect
-            && let Proposed::Written(record, ..) = &**proposed
+            && let Proposed::Written(record, outcomes, _) = &**proposed
         {
-            return record.clone();
+            return (record.clone(), outcomes.clone());
         }
     }
     panic!("the replica has written no record: {effects:?}");

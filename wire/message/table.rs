@@ -16,6 +16,8 @@ macro_rules! with_messages {
         $then! {
             clients {
                 1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                10 HistoryClose => HistoryClosed: Client Cold Map Read OfItems 3;
+                11 HistoryRead => HistoryPage: Client Cold Array Read Read 3;
                 12 AskExtension => String: Client Cold Map Write OfExtension 3;
                 13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup 3;
                 14 Erase => Erasure: Client Cold Map Write Admin 3;

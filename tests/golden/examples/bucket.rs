@@ -103,6 +103,7 @@ fn update() -> BucketUpdate {
         redis_database: Some(DatabaseEdit::Set(2)),
         redis_atomicity: None,
         ttl_delay_ms: None,
+        history_ms: None,
     }
 }
 
@@ -135,7 +136,7 @@ fn carts() -> Bucket {
     }
 }
 
-fn linearizable() -> Bucket {
+pub fn linearizable() -> Bucket {
     Bucket { name: "names".to_owned(), conflict: ConflictRule::Linearizable, redis_database: Some(1), ..default() }
 }
 

@@ -102,6 +102,7 @@ pub fn errors() -> Vec<(&'static str, RequestError)> {
         ("TimeUnverified", RequestError::TimeUnverified),
         ("Restoring", RequestError::Restoring { backup: "20260101T120000.000Z-4711".to_owned() }),
         ("BadReply", RequestError::BadReply { cause: "invalid type".to_owned() }),
+        ("NotInHistory", RequestError::NotInHistory { name: "orders".to_owned(), cause: "it has none".to_owned() }),
         ("NoFeed", RequestError::NoFeed { name: "default".to_owned() }),
         ("StaleCursor", RequestError::StaleCursor { cause: "is damaged".to_owned() }),
         ("NotOrdered", RequestError::NotOrdered { name: "default".to_owned() }),

@@ -1,8 +1,13 @@
-//! Watches, and reads of change logs.
+//! Watches, reads of change logs, and histories.
 
 use bytes::Bytes;
 use cartwheel::key::BucketId;
 use cartwheel::layout::{Phase, View};
+use cartwheel::message::client::{BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketUpdate};
+use cartwheel::message::client::{
+    ChangeCause, HistoryPage, HistoryRead, KeyChange, LaggingHistory, Status, StatusDescription,
+};
+use cartwheel::message::client::{ClosedHistory, HistoryClose, HistoryClosed};
 use cartwheel::message::client::{Event, EventKind, Get, Got, Part, Sibling, Watch, Watched, WatchedKeys};
 use cartwheel::message::feed::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, Wanted};
 use cartwheel::version::LogId;
@@ -11,7 +16,7 @@ use super::data::get;
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    [watches(), logs()].into_iter().flatten().collect()
+    [watches(), logs(), histories()].into_iter().flatten().collect()
 }
 
 fn watches() -> Vec<Example> {
@@ -34,8 +39,18 @@ fn watches() -> Vec<Example> {
             Watch { cursor: "cursor".into(), keys: share, limit: 100, ..all.clone() },
         ),
         request("one key, from now", Watch { keys: key, from_now: true, ..all }),
-        reply::<Watch>("three events", Watched { events, cursor: "cursor".into(), is_caught_up: false }),
-        reply::<Watch>("a heartbeat", Watched { events: Vec::new(), cursor: "cursor".into(), is_caught_up: true }),
+        reply::<Watch>(
+            "three events",
+            Watched { events, cursor: "cursor".into(), is_caught_up: false, has_unread_keys: None },
+        ),
+        reply::<Watch>(
+            "a heartbeat",
+            Watched { events: Vec::new(), cursor: "cursor".into(), is_caught_up: true, has_unread_keys: None },
+        ),
+        reply::<Watch>(
+            "with unread keys",
+            Watched { events: Vec::new(), cursor: "cursor".into(), is_caught_up: false, has_unread_keys: Some(true) },
+        ),
         request("as an event has it", Get { part: Some(Part::Settled), ..get() }),
     ]
 }
@@ -66,5 +81,42 @@ fn logs() -> Vec<Example> {
         request("the proof of a cursor", read(Wanted::Proof(vec![LogId(7), LogId(8)]))),
         request("the inheritance", read(Wanted::Inheritance)),
         reply::<ChangesRead>("a log that a crash has ended", changes),
+    ]
+}
+
+fn histories() -> Vec<Example> {
+    let all = HistoryRead { bucket: "orders".into(), ..HistoryRead::default() };
+    let of_key = HistoryRead { from_ms: 1_700_000_000_000, key: Some("order:7".into()), limit: 100, ..all.clone() };
+    let value = |value: &'static str| Some(Sibling { value: value.into(), attributes: None, expires_ms: None });
+    let change = |index, cause, (old, old_version), (new, new_version)| {
+        let (position, time_ms, key) = ((3, index), 1_700_000_000_000, "order:7".into());
+        KeyChange { position, time_ms, key, cause, old, old_version, new, new_version }
+    };
+    let changes = vec![
+        change(0, ChangeCause::Write, (None, 0), (value("open"), 5)),
+        change(1, ChangeCause::Transaction, (value("open"), 5), (value("paid"), 9)),
+        change(2, ChangeCause::Expiry, (value("paid"), 9), (None, 0)),
+    ];
+    let update = BucketEdit::Update(BucketUpdate { history_ms: Some(604_800_000), ..BucketUpdate::default() });
+    let bucket =
+        cartwheel::bucket::Bucket { history_ms: 604_800_000, ..super::bucket::linearizable() }.with_first_history();
+    let lagging_histories = vec![LaggingHistory { bucket: "orders".into(), lag_ms: 31_000, error: None }];
+    let closed = |id, earliest_ms| ClosedHistory { id: BucketId(id), earliest_ms, end: 4 };
+    let histories = vec![closed(8, Some(1_690_000_000_000)), closed(9, None)];
+    vec![
+        request("from the oldest change", all.clone()),
+        request("after a cursor", HistoryRead { cursor: "cursor".into(), ..all }),
+        request("one key from a time", of_key),
+        reply::<HistoryRead>("three changes", HistoryPage { changes, cursor: "cursor".into(), is_caught_up: true }),
+        request("two buckets", HistoryClose { buckets: vec!["orders".into(), "stock".into()], backed_up_ms: 0 }),
+        reply::<HistoryClose>("one that has not begun", HistoryClosed { time_ms: 1_700_000_000_000, histories }),
+        reply::<BucketCreate>(
+            "deleted",
+            BucketDescription { bucket: bucket.deleted_at(cartwheel::time::WallTime(1_700_000_000_000)) },
+        ),
+        request("the outbox", Get { part: Some(Part::Outbox), ..get() }),
+        request("a history", BucketChange { name: "orders".into(), id: None, change: update, request: 7 }),
+        reply::<BucketCreate>("with a history", BucketDescription { bucket }),
+        reply::<Status>("with a lagging history", StatusDescription { lagging_histories, ..super::status::status() }),
     ]
 }

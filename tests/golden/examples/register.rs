@@ -22,7 +22,8 @@ use super::{Example, reply, request};
 pub fn examples() -> Vec<Example> {
     let operation = OperationId::default();
     let address = Address { bucket: BucketId(7), key: "lock".into() };
-    let item = |request| AcceptorItem { operation, address: address.clone(), stage: Stage(3), request };
+    let item =
+        |request| AcceptorItem { operation, address: address.clone(), stage: Stage(3), request, knows_deletion: None };
     let rounds = vec![(SliceId { partition: PartitionId(5), keyspace: Keyspace(3) }, Round(9))];
     let counted = PutDone {
         context: "context".into(),

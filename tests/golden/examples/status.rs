@@ -140,6 +140,7 @@ pub fn status() -> StatusDescription {
         transactions: TransactionCounters::default(),
         redis: Default::default(),
         lagging_indexes: Vec::new(),
+        lagging_histories: Vec::new(),
     }
 }
 

@@ -11,7 +11,10 @@ use cartwheel::message::client::{
     UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::layout::LayoutPull;
-use cartwheel::table::{Index, IndexProjection, KeyAttribute, KeySchema, KeyType, TableSchema, TimeToLive};
+use cartwheel::table::{
+    Index, IndexProjection, KeyAttribute, KeySchema, KeyType, StreamEnd, StreamView, TableSchema, TableStream,
+    TimeToLive,
+};
 
 use super::data::put;
 use super::layout::epoch;
@@ -21,7 +24,7 @@ use super::{Example, reply, request};
 const ACCESS_KEY: &str = "CWAK0011223344556677";
 
 pub fn examples() -> Vec<Example> {
-    [tables(), access_keys(), stored()].into_iter().flatten().collect()
+    [tables(), access_keys(), stored(), streams()].into_iter().flatten().collect()
 }
 
 pub fn errors() -> Vec<(&'static str, RequestError)> {
@@ -48,6 +51,22 @@ fn tables() -> Vec<Example> {
         reply::<BucketList>("the buckets of a table", buckets.map(|bucket| BucketDescription { bucket }).to_vec()),
         request("the write of an item of a table", Put { operation, ..put() }),
         reply::<Status>("with a lagging index", StatusDescription { lagging_indexes, ..status() }),
+    ]
+}
+
+fn streams() -> Vec<Example> {
+    let change = |label, view, end| {
+        let Bucket { name, id, .. } = table();
+        let stream = Some(TableStream { view, created_ms: 1_700_000_001_000, first_segment: 12, end });
+        let schema = TableSchema { revision: 2, indexes: Vec::new(), stream, is_history_for_stream: true, ..schema() };
+        request(label, BucketChange { name, id: Some(id), change: BucketEdit::Schema(Arc::new(schema)), request: 4711 })
+    };
+    let end = StreamEnd { time_ms: 1_700_000_002_000, segment: 40 };
+    vec![
+        change("a stream of keys", StreamView::KeysOnly, None),
+        change("a stream of new images", StreamView::NewImage, None),
+        change("a stream of old images", StreamView::OldImage, None),
+        change("a disabled stream of both images", StreamView::NewAndOldImages, Some(end)),
     ]
 }
 
@@ -113,6 +132,8 @@ pub fn schema() -> TableSchema {
         revision: 1,
         is_protected: true,
         ttl_delay_ms: 0,
+        stream: None,
+        is_history_for_stream: false,
         settings: "{}".to_owned(),
     }
 }

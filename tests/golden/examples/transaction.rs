@@ -92,7 +92,8 @@ fn got(values: Vec<Sibling>, context: Bytes, version: u64) -> Got {
 
 fn of_nodes() -> Vec<Example> {
     let attempt = AttemptId { coordinator: NodeId(2), number: 4711 };
-    let step = AddressedStep { bucket: BucketId(7), step: Step::Resolve { attempt, committed: Some(9) } };
+    let step =
+        AddressedStep { bucket: BucketId(7), step: Step::Resolve { attempt, committed: Some(9), timestamp_ms: None } };
     let operation = Operation::TransactionStep(encode(&step));
     vec![
         request("a step of a transaction", Put { operation, request: RequestId::new(0), issued: None, ..put() }),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
+use cartwheel::bucket::{Bucket, BucketDurability, Deletion, RedisAtomicity, ValueType};
 use cartwheel::counters::{
     ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
     ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters, TransactionCounters,
@@ -39,12 +39,18 @@ use cartwheel::message::client::{
     PlannedUpdate, Queried, QueriedItem, Query, RedisStatus, Transact, TransactItem, Transacted,
 };
 use cartwheel::message::client::{
+    ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, LaggingHistory,
+};
+use cartwheel::message::client::{
     ClusterUpgrade, Event, EventKind, Expiry, MapUpdate, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
-use cartwheel::table::{Index, IndexProjection, KeyAttribute, KeySchema, KeyType, TableSchema, TimeToLive};
+use cartwheel::table::{
+    Index, IndexProjection, KeyAttribute, KeySchema, KeyType, StreamEnd, StreamView, TableSchema, TableStream,
+    TimeToLive,
+};
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
 
 use super::document::Document;
@@ -156,10 +162,13 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![SlowRequests, SlowRequestsDescription, SlowRequest, RequestCosts]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
+    shapes.extend(shapes![HistoryRead, HistoryPage, KeyChange, LaggingHistory, Deletion]);
+    shapes.extend(shapes![HistoryClose, HistoryClosed, ClosedHistory]);
     shapes.extend(shapes![AskExtension, Growth, Ping, Pong]);
     shapes.extend(shapes![Query, Queried, QueriedItem]);
     shapes.extend(shapes![Transact, TransactItem, Transacted, ItemResult, GetSnapshot, BucketKey, GotSnapshot]);
     shapes.extend(shapes![PlannedUpdate, RedisStatus, LargeCollection]);
+    shapes.extend(shapes![TableStream, StreamEnd]);
     shapes.extend(shapes![TableSchema, KeySchema, KeyAttribute, Index, TimeToLive, LaggingIndexes, AccessKey]);
     shapes.extend(shapes![BucketQuorums, KeyspaceDescription, KeyspaceOwners, KeyspaceReplication, ReplicationChange]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
@@ -233,6 +242,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Condition,
         Expiry,
         EventKind,
+        ChangeCause,
         Operation,
         ItemCondition,
         ItemAction,
@@ -240,6 +250,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         RedisAtomicity,
         KeyType,
         IndexProjection,
+        StreamView,
         ValueType
     ];
     shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));

@@ -91,6 +91,9 @@ pub struct BucketUpdate {
     /// Only for a table: [`TableSchema::ttl_delay_ms`].
     #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
     pub ttl_delay_ms: Option<u64>,
+    /// Zero turns the history off, which deletes it.
+    #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub history_ms: Option<u64>,
 }
 
 /// A change of the number by which Redis clients select a bucket.
@@ -105,7 +108,7 @@ pub enum DatabaseEdit {
 impl BucketUpdate {
     /// The updated policy, which is not checked yet.
     pub fn applied_to(self, bucket: &Bucket) -> Bucket {
-        let updated = Bucket {
+        let mut updated = Bucket {
             r: self.r.unwrap_or(bucket.r),
             w: self.w.unwrap_or(bucket.w),
             pr: self.pr.unwrap_or(bucket.pr),
@@ -128,8 +131,15 @@ impl BucketUpdate {
             redis_atomicity: self.redis_atomicity.unwrap_or(bucket.redis_atomicity),
             ..bucket.clone()
         }
+        .with_history(self.history_ms.unwrap_or(bucket.history_ms))
         .resolved();
-        match (&bucket.table, self.ttl_delay_ms) {
+        // The new revision also fails a concurrent change of the schema, which has decided by the former history.
+        if let (Some(schema), Some(history_ms)) = (&bucket.table, self.history_ms)
+            && (history_ms != bucket.history_ms || schema.is_history_for_stream)
+        {
+            updated.table = Some(Arc::new(schema.with_own_history(history_ms > 0)));
+        }
+        match (updated.table.clone(), self.ttl_delay_ms) {
             (Some(schema), Some(delay_ms)) if delay_ms != schema.ttl_delay_ms => {
                 updated.with_schema(Arc::new(schema.with_ttl_delay(delay_ms)))
             }

@@ -75,6 +75,8 @@ pub enum Part {
     Settled,
     /// For the snapshot reads of nodes: the value of a register, with the register's ballot in place of the context.
     Ballot,
+    /// For the drainer of a history: as `Settled`, but the only value is the register's encoded outbox, if it has one.
+    Outbox,
 }
 
 /// One value of a key.

@@ -1,5 +1,6 @@
 //! Possible errors of each kind of request.
 
+use super::history::{HistoryClose, HistoryRead};
 use super::watch::Watch;
 use super::{
     AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase, Get, GetBatch,
@@ -31,6 +32,9 @@ impl RequestError {
             KeyLogRead::KIND => self.is_general_error_of(SliceRead::KIND),
             BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.is_general_error_of(kind),
             Watch::KIND => is_watch_error(self) || self.is_general_error_of(kind),
+            HistoryRead::KIND | HistoryClose::KIND => {
+                is_watch_error(self) || matches!(self, Self::BadCursor(_)) || self.is_general_error_of(kind)
+            }
             RecordMerge::KIND => is_merge_error(self) || self.is_general_error_of(kind),
             Query::KIND => is_query_error(self) || self.is_general_error_of(Get::KIND),
             // A prefix in a partitioned bucket is read by a query.
@@ -94,6 +98,7 @@ impl RequestError {
             Self::BadCursor(_) => lists(kind),
             Self::NotOrdered { .. } => kind == Scan::KIND,
             Self::NoFeed { .. } | Self::StaleCursor { .. } => kind == Watch::KIND,
+            Self::NotInHistory { .. } => matches!(kind, HistoryRead::KIND | HistoryClose::KIND),
             Self::BadUser { .. } => kind == UserChange::KIND,
             Self::BucketExists { .. } => kind == BucketCreate::KIND,
             Self::BadBucket { .. } => matches!(kind, BucketCreate::KIND | BucketChange::KIND),

@@ -369,7 +369,8 @@ pub enum RequestError {
     RateLimited { name: String, limit: u32, retry_after_ms: u32 },
     /// The size of a bucket is over its quota, and the put would grow its record.
     #[error(
-        "the bucket {name:?} has about {bytes} bytes, over its quota of {quota_bytes}: delete keys, or raise the quota"
+        "the bucket {name:?} has about {bytes} bytes, over its quota of {quota_bytes}: {}",
+        advice_on_quota(.name)
     )]
     QuotaExceeded { name: String, bytes: u64, quota_bytes: u64 },
     /// Only a partitioned bucket has queries.
@@ -399,6 +400,9 @@ pub enum RequestError {
     /// A write does not fit the DynamoDB table that the bucket is, or is an item's write to a bucket that is no table.
     #[error("the write is no valid item of a DynamoDB table {name:?}: {cause}")]
     NotAnItem { name: String, cause: String },
+    /// The bucket has no history, or its history can't go on from the cursor or the time without missing changes.
+    #[error("can't read the history of the bucket {name:?}: {cause}")]
+    NotInHistory { name: String, cause: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },
@@ -416,6 +420,15 @@ fn buckets(name: &str) -> String {
     match name {
         ALL_BUCKETS => "all buckets".to_owned(),
         name => format!("the bucket {name:?}"),
+    }
+}
+
+/// Among the nodes' own buckets, only a history has a quota.
+fn advice_on_quota(bucket: &str) -> &'static str {
+    if bucket.starts_with('@') {
+        "raise the quota of the bucket whose history it holds, or shorten that history"
+    } else {
+        "delete keys, or raise the quota"
     }
 }
 

@@ -57,6 +57,7 @@ impl RequestError {
             Self::NotOrdered { .. } | Self::NotPartitioned { .. } | Self::NoFeed { .. } => ErrorKind::FixRequest,
             Self::BadTransaction { .. } | Self::RequestIdReused | Self::NotLinearizable { .. } => ErrorKind::FixRequest,
             Self::HelloExpected
+            | Self::NotInHistory { .. }
             | Self::UnknownBucket { .. }
             | Self::AttributesTooLarge { .. }
             | Self::AnswerTooLarge { .. }

@@ -9,6 +9,7 @@ mod error;
 mod error_kind;
 mod explain;
 mod extension;
+mod history;
 mod item_failure;
 mod jobs;
 mod list;
@@ -41,6 +42,9 @@ pub use error::RequestError;
 pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use extension::AskExtension;
+pub use history::{
+    ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, LaggingHistory,
+};
 pub use item_failure::ItemFailure;
 pub use jobs::{Erase, Erasure, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed, Scan, Scanned};

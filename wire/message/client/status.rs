@@ -90,6 +90,9 @@ pub struct StatusDescription {
     /// Up to 16 DynamoDB tables whose indexer is this node, and has been behind for 30 seconds or more.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub lagging_indexes: Vec<LaggingIndexes>,
+    /// Up to 16 histories whose drainer is this node, and has been behind for 30 seconds or more.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub lagging_histories: Vec<super::history::LaggingHistory>,
 }
 
 /// The global indexes of a table, which may lack items while their indexer is behind.

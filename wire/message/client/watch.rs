@@ -52,6 +52,9 @@ pub struct Watched {
     /// Whether the watch has no backlog. With a `wait_ms` of zero, it has then reported every write that a majority of
     /// the owners had acknowledged before the request.
     pub is_caught_up: bool,
+    /// `Some(true)` until the watch has read all keys that existed at its start, and then left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub has_unread_keys: Option<bool>,
 }
 
 /// The latest state of a key.
