@@ -6,7 +6,7 @@ use super::command::{Action, Command, Effect};
 use super::pipeline::Pipeline;
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
-use crate::register::version_of;
+use crate::register::{Ballot, version_of};
 use crate::store::Durability;
 use crate::version::{FeedDot, Record};
 
@@ -37,7 +37,7 @@ impl<A: Clone> Pipeline<A> {
         }
         let arrival = arrival_of(&command.action, &record);
         if let Some(before) = before
-            && (has_same_state(before, &record) || is_rewrite(before, &record, arrival))
+            && (has_same_state(before, &record) || is_rewrite(before, &record, arrival) || is_purge(before, &record))
         {
             return Record::with_feed_dot(record, Record::feed_dot(before));
         }
@@ -91,6 +91,15 @@ fn is_rewrite(before: &Bytes, record: &Bytes, arrival: Arrival) -> bool {
         Some(0) => arrival.dot().is_some() && arrival.dot() == Record::feed_dot(before),
         version => version == version_of(before),
     }
+}
+
+/// Whether a register has only lost its tombstone, which a peer has purged. The get of an event would find that the
+/// owners differ, and would write a new tombstone, so the key would never be purged.
+fn is_purge(before: &Bytes, record: &Bytes) -> bool {
+    Ballot::of(record) == Ballot::NONE
+        && Ballot::of(before) != Ballot::NONE
+        && Record::is_tombstone_unchecked(before).is_ok_and(|is_tombstone| is_tombstone)
+        && !failpoints::is_planted(PlantedBug::ReportAPurge)
 }
 
 fn reports_rewrites() -> bool {
