@@ -20,6 +20,14 @@ impl<C> Coordinator<C> {
         if bucket.quota_bytes == 0 {
             return None;
         }
+        if bucket.has_history()
+            && let Ok(history) = self.ring.bucket(&bucket.history_name())
+            && let Some(size) = self.bucket_sizes.get(&history.id)
+            && bucket.is_over_quota(size.bytes)
+        {
+            let name = history.name.clone();
+            return Some(OutOfSpace::HistoryQuota { name, bytes: size.bytes, quota_bytes: bucket.quota_bytes });
+        }
         let bytes = self.bucket_sizes.get(&bucket.id)?.bytes;
         if !bucket.is_over_quota(bytes) {
             return None;

@@ -238,7 +238,7 @@ impl<C> Coordinator<C> {
     ) -> Result<Work, RequestError> {
         let open = |context: &[u8]| Ok(Context::open_in(&target.bucket, context, &self.secret, &target.key)?);
         if let KeyRequest::Get(get) = &request.key_request {
-            if get.part == Some(Part::Ballot) {
+            if matches!(get.part, Some(Part::Ballot | Part::Outbox)) {
                 return Err(RequestError::NotLinearizable { name: get.bucket.clone() });
             }
             if let Some(Part::Elements(elements)) = &get.part {

@@ -7,11 +7,12 @@ use super::dedup::{DedupEntries, DedupPolicy};
 use super::dedup_history::DedupHistories;
 use super::intent::{IntendedWrite, Intent};
 use super::operation::{Change, Guard, Operation};
-use super::outcome::{Outcome, Verdict};
+use super::outbox::KeyHistory;
+use super::outcome::{Outcome, Payload, Verdict};
 use super::port::Port;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::TRANSACTION_OUTCOME_KEPT;
-use crate::message::client::{RequestError, Sibling};
+use crate::message::client::{ChangeCause, RequestError, Sibling};
 use crate::message::register::EvictedOutcome;
 use crate::store::StoredKey;
 use crate::time::WallTime;
@@ -42,6 +43,8 @@ pub struct Proposal {
     pub out_of_space: Option<OutOfSpace>,
     /// The table's rules, if the key is an item of a DynamoDB table.
     pub table: Option<Port>,
+    /// The [number](crate::bucket::Bucket::history_number) of the bucket's history, as the proposer knows it.
+    pub history: u32,
 }
 
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
@@ -55,6 +58,9 @@ pub enum Proposed {
     Written(Bytes, Vec<Result<Outcome, RequestError>>, Vec<EvictedOutcome>),
 }
 
+/// The cause of a change, the ballot of its operation, and its time.
+pub(super) type Origin = (ChangeCause, Ballot, WallTime);
+
 /// The state of one key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Register {
@@ -65,6 +71,8 @@ pub(crate) struct Register {
     pub(super) intent: Option<Box<Intent>>,
     /// When the job `gc` looks at an intent or at an unfinished transaction record; `None` for any other register.
     pub(super) due_ms: Option<u64>,
+    /// `None` unless the bucket has a history.
+    pub(super) history: Option<Box<KeyHistory>>,
     /// The round of the stored record; `None` without a record.
     round: Option<Round>,
     /// Whether the state differs from its record.
@@ -81,7 +89,7 @@ impl Register {
         let Some(stored) = record.versions().first() else {
             return Some(Self::default());
         };
-        let mut state = &stored.extras.register.as_ref()?[..];
+        let (head, mut state) = KeyHistory::split(stored.extras.register.as_ref()?);
         let value = match &stored.value {
             Value::Live { bytes, attributes } => Some(Sibling {
                 value: bytes.clone(),
@@ -93,8 +101,16 @@ impl Register {
         let version = state.try_get_u64().ok()?;
         let round = Some(Ballot(stored.stamp.0).round());
         let mut register = Self { value, version, round, entries: DedupEntries::parse(state)?, ..Self::default() };
+        if !head.is_empty() {
+            register.history = Some(Box::new(KeyHistory::parse(head)?));
+        }
         if let Some(unresolved) = &stored.extras.unresolved {
-            register.due_ms = Some(unresolved.due_ms);
+            if unresolved.outbox.is_empty() || !unresolved.intent.is_empty() {
+                register.due_ms = Some(unresolved.due_ms);
+            }
+            if let Some(history) = &mut register.history {
+                history.changes = unresolved.outbox.clone();
+            }
             if !unresolved.intent.is_empty() {
                 register.intent = Some(Box::new(Intent::decode(&unresolved.intent)?));
             }
@@ -112,12 +128,57 @@ impl Register {
         if is_due && failpoints::is_planted(PlantedBug::ExpireAtTheReader) {
             return Self::default().read(now);
         }
-        (!is_due).then_some(Outcome {
-            verdict: Verdict::Unchanged,
-            version: self.version,
-            value: self.value,
-            payload: None,
-        })
+        let payload = self.outbox();
+        (!is_due).then_some(Outcome { verdict: Verdict::Unchanged, version: self.version, value: self.value, payload })
+    }
+
+    /// A register without dedup entries, intent or history.
+    pub(crate) fn restored(value: Option<Sibling>, version: u64) -> Self {
+        Self { value, version, ..Self::default() }
+    }
+
+    /// The value and the version from before the changes in the outbox; `None` if the outbox does not decode.
+    pub(crate) fn before_outbox(self) -> Option<(Option<Sibling>, u64)> {
+        let Some(outbox) = self.history.and_then(|history| history.outbox(&None, 0)) else {
+            return Some((self.value, self.version));
+        };
+        let (_, first) = outbox.changes()?.into_iter().next()?;
+        Some((first.old, first.old_version))
+    }
+
+    /// The payload of a get.
+    fn outbox(&self) -> Option<Box<Payload>> {
+        Some(Box::new(Payload::Outbox(self.history.as_ref()?.outbox(&self.value, self.version)?)))
+    }
+
+    /// Whether the register has an outbox of a history before the one with this number. Only a proposer drops it.
+    pub(crate) fn has_ended_outbox(&self, history: u32) -> bool {
+        self.history.as_ref().is_some_and(|own| own.number < history && !own.changes.is_empty())
+    }
+
+    /// Drops the state of an ended history, and begins that of a new one. A register with a later history than its
+    /// proposer knows keeps that history, so that the key's changes have no gap.
+    fn follow_history(&mut self, proposal: &Proposal) {
+        self.is_changed |= self.has_ended_outbox(proposal.history);
+        self.history.take_if(|own| own.number < proposal.history);
+        if self.history.is_none() && proposal.history % 2 == 1 {
+            self.history = Some(Box::new(KeyHistory::new(proposal.history)));
+        }
+        if let Some(history) = &mut self.history {
+            history.note_batch(proposal.time);
+        }
+    }
+
+    /// Replaces the value, and puts the change into the outbox. `version` is that of the new value.
+    pub(super) fn change(&mut self, value: Option<Sibling>, version: u64, (cause, ballot, time): Origin) {
+        let version = if value.is_some() { version } else { 0 };
+        let old = (std::mem::replace(&mut self.value, value), std::mem::replace(&mut self.version, version));
+        if let Some(history) = &mut self.history
+            && !(cause == ChangeCause::Expiry && failpoints::is_planted(PlantedBug::ExpireWithoutAChange))
+        {
+            history.append(ballot, time, cause, old);
+        }
+        self.is_changed = true;
     }
 
     /// Adds the dedup entries to the history of the register's stored key.
@@ -136,7 +197,11 @@ impl Register {
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {
-        let register = Some(Box::new(self.entries.encode_after(self.version).into()));
+        let mut state = self.entries.encode_after(self.version);
+        if let Some(history) = &self.history {
+            state = history.encode_before(&state);
+        }
+        let register = Some(Box::new(state.into()));
         Version {
             dot,
             aliases: Vec::new(),
@@ -156,7 +221,10 @@ impl Register {
     }
 
     fn unresolved(&self) -> Option<Box<Unresolved>> {
-        let mut unresolved = Unresolved { due_ms: self.due_ms?, intended_len: None, intent: Bytes::new() };
+        let history = self.history.as_deref().filter(|history| !history.changes.is_empty());
+        let due_ms = self.due_ms.or(history.map(|history| history.due_ms))?;
+        let outbox = history.map(|history| history.changes.clone()).unwrap_or_default();
+        let mut unresolved = Unresolved { due_ms, intended_len: None, intent: Bytes::new(), outbox };
         if let Some(intent) = &self.intent {
             if let IntendedWrite::Store(Sibling { value, attributes, .. }) = &intent.write {
                 unresolved.intended_len = Some(value.len() + attributes.as_deref().map_or(0, Attributes::len));
@@ -183,7 +251,7 @@ impl Register {
     }
 
     /// Deletes the value if it has expired at `proposal.time`, unless an intent depends on it or its expiry is renewed.
-    fn expire(&mut self, proposal: &Proposal) {
+    fn expire(&mut self, ballot: Ballot, proposal: &Proposal) {
         // The transaction's condition has found the value, and must hold until the commit.
         if self.blocking_intent(true, proposal.time).is_some_and(|intent| !intent.is_key_lock()) {
             return;
@@ -211,8 +279,7 @@ impl Register {
                 return;
             }
         }
-        self.value = None;
-        self.version = 0;
+        self.change(None, 0, (ChangeCause::Expiry, ballot, proposal.time));
     }
 
     /// Applies one operation. A write with a dedup entry gets its earlier outcome instead, and an intent blocks others.
@@ -241,6 +308,9 @@ impl Register {
         if matches!(outcome.verdict, Verdict::Unchanged | Verdict::ConditionFailed) && outcome.version == self.version {
             outcome.value.clone_from(&self.value);
         }
+        if self.history.is_some() && !operation.is_write() {
+            outcome.payload = self.outbox();
+        }
         Ok(outcome)
     }
 
@@ -260,10 +330,8 @@ impl Register {
         let mut version = self.version;
         if applied.has_changed {
             self.admit(value.as_ref(), applied.is_blind && operation.guard == Guard::Always, proposal)?;
-            self.value = value;
             version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
-            self.version = if self.value.is_some() { version } else { 0 };
-            self.is_changed = true;
+            self.change(value, version, (ChangeCause::Write, ballot, proposal.time));
         }
         // Even a retry that changed nothing gets a dedup entry, or the delayed first attempt could still succeed.
         if applied.has_changed || operation.is_retry && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
@@ -283,6 +351,9 @@ impl Register {
         if let Some(out_of_space) = &proposal.out_of_space {
             out_of_space.check(growth)?;
         }
+        if let Some(history) = &mut self.history {
+            history.admit(proposal.time)?;
+        }
         self.growth = self.growth.max(growth);
         let expires_ms = next.and_then(|next| next.expires_ms);
         if expires_ms.is_some() && expires_ms != self.expires_ms() && !is_blind {
@@ -292,23 +363,32 @@ impl Register {
     }
 }
 
-/// The version of a verified record's value, or 0 without a value; `None` if the record is not that of a register.
+/// What the change feed compares of a verified record: the version of its value, or 0 without a value, or in a bucket with
+/// a history the ballot of its last event. `None` if the record is not that of a register.
 pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
     if Ballot::of(record) == Ballot::NONE {
         return None;
     }
-    Some(Register::of(&Record::decode_unchecked(record).ok()?)?.version)
+    let register = Register::of(&Record::decode_unchecked(record).ok()?)?;
+    Some(register.history.and_then(|history| history.feed_version()).unwrap_or(register.version))
 }
 
 /// Whether the state of a register has replies, and a dedup entry from before `time`.
 pub(crate) fn has_replies_before(state: &[u8], time: WallTime) -> bool {
-    let entries = state.get(size_of::<u64>()..).and_then(DedupEntries::parse);
+    let entries = KeyHistory::split(state).1.get(size_of::<u64>()..).and_then(DedupEntries::parse);
     entries.is_some_and(|entries| entries.has_replies_before(time))
 }
 
 /// See [`DedupEntries::without_replies`].
 pub(crate) fn without_replies(state: &[u8]) -> Option<Vec<u8>> {
-    DedupEntries::without_replies(state)
+    let (head, rest) = KeyHistory::split(state);
+    Some([head, &DedupEntries::without_replies(rest)?].concat())
+}
+
+/// The state of a register without its history; `None` if it has none.
+pub(crate) fn without_history(state: &Bytes) -> Option<Bytes> {
+    let (head, _) = KeyHistory::split(state);
+    (!head.is_empty()).then(|| state.slice(head.len()..))
 }
 
 /// Applies the operations of a batch, which take the ballots after `before`. Returns one outcome for each.
@@ -318,10 +398,13 @@ pub(crate) fn apply(
     before: Ballot,
 ) -> Vec<Result<Outcome, RequestError>> {
     let entries = register.entries.len();
+    if proposal.history > 0 || register.history.is_some() {
+        register.follow_history(proposal);
+    }
     let latest = WallTime(proposal.time.0.saturating_add(proposal.attempt_age_ms));
     register.is_changed |= register.entries.forget_future(proposal.time, latest);
     let outcomes = proposal.operations.iter().zip(before.0 + 1..).map(|(operation, ballot)| {
-        register.expire(proposal);
+        register.expire(Ballot(ballot), proposal);
         register.attempt(operation, Ballot(ballot), proposal)
     });
     let outcomes = outcomes.collect();
@@ -372,6 +455,7 @@ mod tests {
             dedup: DedupPolicy { recent_ms: 0, ..DedupPolicy::of_keys(60_000) },
             out_of_space: None,
             table: None,
+            history: 0,
         }
     }
 

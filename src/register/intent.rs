@@ -44,7 +44,7 @@ impl UnresolvedWrite {
 
     /// Whether a transaction record proves that this write of `key` has committed (TRANSACTIONS.md, rule 5).
     pub fn is_committed_by(&self, record: &TransactionRecord, key: &KeyAddress) -> bool {
-        let Some(Decision::Committed { results, intents }) = &record.decision else {
+        let Some(Decision::Committed { results, intents, .. }) = &record.decision else {
             return false;
         };
         // A finished record names no intents, but has the version of each stored value, and zero for a delete.
@@ -92,7 +92,8 @@ impl Intent {
             IntendedWrite::Store(_) => self.version,
             IntendedWrite::Delete => 0,
         };
-        StepReply::Prepared { intent: self.version, result: ItemResult { version, total: self.total }, value }
+        let result = ItemResult { version, total: self.total };
+        StepReply::Prepared { intent: self.version, result, value, timestamp_ms: None }
     }
 }
 
@@ -110,7 +111,11 @@ mod tests {
             let owner = IntentOwner { attempt: attempt(1), record: key.clone() };
             let write = UnresolvedWrite(Intent { owner, version: 7, write, total: None });
             let intents = Vec::from_iter(intent.map(|version| (key.clone(), version)));
-            let decision = Decision::Committed { results: vec![ItemResult { version: result, total: None }], intents };
+            let decision = Decision::Committed {
+                results: vec![ItemResult { version: result, total: None }],
+                intents,
+                timestamp_ms: None,
+            };
             let record = TransactionRecord { attempt: attempt(number), digest: 0, decision: Some(decision) };
             write.is_committed_by(&record, &key)
         };

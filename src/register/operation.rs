@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
+use super::ballot::Ballot;
 use super::outcome::{Applied, Verdict};
 use super::port::{PortWrite, WriteTime, WriteUse};
 use crate::failpoints::{self, PlantedBug};
@@ -45,7 +46,7 @@ pub enum Change {
     Transaction(Arc<TransactionChange>),
 }
 
-/// A step of a transaction (TRANSACTIONS.md).
+/// A step of a transaction (TRANSACTIONS.md), or of a drainer (HISTORY.md).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionChange {
     /// Stores the result of `change` as an intent, if the operation's guard holds.
@@ -58,7 +59,10 @@ pub enum TransactionChange {
     Resolve {
         attempt: AttemptId,
         committed: Option<u64>,
+        timestamp_ms: Option<u64>,
     },
+    /// Removes the changes up to a ballot from the outbox of the history with this number.
+    Trim(u32, Ballot),
     Record(AttemptId, RecordStep),
     Lock(IntentOwner, OnConflict),
 }

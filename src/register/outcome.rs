@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::item_reply::ItemReply;
+use super::outbox::Outbox;
 use crate::message::client::Sibling;
 use crate::message::transaction::{IntentOwner, StepReply};
 
@@ -38,6 +39,8 @@ pub enum Payload {
     },
     Item(ItemReply),
     Step(StepReply),
+    /// The outbox that a get has found.
+    Outbox(Outbox),
     /// The owner of the intent for which the operation has to wait.
     Blocked(IntentOwner),
 }

@@ -11,7 +11,7 @@ use super::operation::{Change, Guard, Operation, TransactionChange};
 use super::outcome::{Applied, Outcome, Payload, Verdict};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
-use crate::message::client::{ItemFailure, RequestError, Sibling};
+use crate::message::client::{ChangeCause, ItemFailure, RequestError, Sibling};
 use crate::message::encode;
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
 use crate::time::WallTime;
@@ -35,10 +35,11 @@ impl Register {
                     Some(_) if !replaces => StepReply::Conflict,
                     _ => self.prepare(owner, &prepared, ballot, proposal)?,
                 };
-                if let StepReply::Prepared { value, .. } = &mut reply
-                    && *returns_value
-                {
-                    value.clone_from(&self.value);
+                if let StepReply::Prepared { value, timestamp_ms, .. } = &mut reply {
+                    *timestamp_ms = self.history.as_ref().map(|history| history.timestamp_ms.max(proposal.time.0));
+                    if *returns_value {
+                        value.clone_from(&self.value);
+                    }
                 }
                 // Compute the item's outcome on a copy. A retried prepare finds the same value under its intent.
                 if matches!(change, Change::Port(_)) && reply != StepReply::Conflict {
@@ -65,7 +66,11 @@ impl Register {
                     }
                 }
             }
-            TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
+            TransactionChange::Resolve { attempt, committed, timestamp_ms } => {
+                // A commit has no timestamp if all its Prepares came before the history.
+                self.resolve(*attempt, *committed, ballot, timestamp_ms.map_or(proposal.time, WallTime))
+            }
+            TransactionChange::Trim(number, up_to) => self.trim(*number, *up_to),
             TransactionChange::Record(attempt, step) => self.step_record(*attempt, step, operation, ballot),
         };
         Ok(Outcome {
@@ -103,6 +108,9 @@ impl Register {
         if has_changed {
             self.admit(next.as_ref(), is_blind && operation.guard == Guard::Always, proposal)?;
             write = next.map_or(IntendedWrite::Delete, IntendedWrite::Store);
+            if let Some(history) = &mut self.history {
+                history.note_prepare(ballot);
+            }
         }
         let intent = Intent { owner: owner.clone(), version: ballot.0, write, total };
         let reply = intent.prepared(self.version, None);
@@ -128,7 +136,7 @@ impl Register {
     }
 
     /// Removes the intent of `attempt`. Applies it if `committed` is the intent's version; `None` means an abort.
-    fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>) -> StepReply {
+    fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>, ballot: Ballot, time: WallTime) -> StepReply {
         let takes_any = failpoints::is_planted(PlantedBug::ResolveAnyAttempt);
         let Some(intent) = self.intent.take_if(|intent| intent.is_of(attempt) || takes_any) else {
             return StepReply::Resolved;
@@ -137,14 +145,27 @@ impl Register {
         if committed == Some(intent.version)
             || committed.is_some() && failpoints::is_planted(PlantedBug::ApplyAnyIntent)
         {
+            let origin = (ChangeCause::Transaction, ballot, time);
             match intent.write {
-                IntendedWrite::Keep | IntendedWrite::Undecided => {}
-                IntendedWrite::Store(value) => (self.value, self.version) = (Some(value), intent.version),
-                IntendedWrite::Delete => (self.value, self.version) = (None, 0),
+                // A later change of a checked key must not have an earlier timestamp than the commit.
+                IntendedWrite::Keep | IntendedWrite::Undecided => {
+                    if let Some(history) = &mut self.history {
+                        history.timestamp_ms = history.timestamp_ms.max(time.0);
+                    }
+                }
+                IntendedWrite::Store(value) => self.change(Some(value), intent.version, origin),
+                IntendedWrite::Delete => self.change(None, 0, origin),
             }
         }
         self.due_ms = None;
         self.is_changed = true;
+        StepReply::Resolved
+    }
+
+    fn trim(&mut self, number: u32, up_to: Ballot) -> StepReply {
+        if let Some(history) = self.history.as_mut().filter(|history| history.number == number) {
+            self.is_changed |= history.trim(up_to);
+        }
         StepReply::Resolved
     }
 

@@ -4,12 +4,15 @@
 //! that no two transactions wait for each other (Havender, "Avoiding deadlock in multitasking systems", 1968). The second
 //! waits in the queue of one contended key. Any further attempt first locks all keys, so that no transaction starves.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::key_locks::KeyLocks;
 use super::plan::Plan;
 use super::resolution::{KeyStep, Resolution};
 use crate::failpoints::{self, PlantedBug};
+use crate::key::BucketId;
 use crate::message::client::{ErrorKind, ItemResult, RequestError, Sibling};
 use crate::message::transaction::{
     AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply, TransactionRecord,
@@ -62,6 +65,7 @@ enum KeyState {
         intent: u64,
         result: ItemResult,
         value: Option<Sibling>,
+        timestamp_ms: Option<u64>,
     },
 }
 
@@ -70,6 +74,8 @@ enum Phase {
     Beginning,
     Locking,
     Preparing,
+    /// The commit waits for the floors of these buckets' histories (HISTORY.md, rule 14).
+    GettingFloors(Decision, BTreeSet<BucketId>),
     Deciding(Decision),
     /// The client has its reply.
     Ended(Cleanup),
@@ -80,7 +86,7 @@ enum Phase {
 enum Cleanup {
     Nothing,
     Withdraw,
-    Apply(Vec<(KeyAddress, u64)>),
+    Apply(Vec<(KeyAddress, u64)>, Option<u64>),
 }
 
 type Reply = Result<Committed, RequestError>;
@@ -154,6 +160,10 @@ impl Transaction {
                 let on_conflict = if items.len() == 1 { OnConflict::Wait } else { OnConflict::Reply };
                 items.into_iter().map(|index| self.prepare(index, on_conflict)).collect()
             }
+            Phase::GettingFloors(_, buckets) => buckets
+                .iter()
+                .map(|bucket| (KeyAddress { bucket: *bucket, key: Bytes::new() }, Step::GetFloor))
+                .collect(),
             Phase::Deciding(decision) => {
                 let mut steps = Vec::new();
                 // Discard the intents at once: other requests need not wait until the failure is recorded.
@@ -205,7 +215,7 @@ impl Transaction {
     }
 
     fn discard_steps(&self) -> Vec<KeyStep> {
-        let discard = Step::Resolve { attempt: self.owner.attempt, committed: None };
+        let discard = Step::Resolve { attempt: self.owner.attempt, committed: None, timestamp_ms: None };
         self.touched_keys().into_iter().map(|key| (key, discard.clone())).collect()
     }
 
@@ -214,6 +224,9 @@ impl Transaction {
     pub fn advance(&mut self, mut replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
         if self.phase == Phase::Preparing {
             return self.prepared(replies);
+        }
+        if let Phase::GettingFloors(commit, _) = &self.phase {
+            return self.commit_above(commit.clone(), replies);
         }
         if let (Phase::Locking, Contention::Locking(locks)) = (&self.phase, &mut self.contention) {
             if let Err(error) = locks.advance(replies) {
@@ -297,14 +310,12 @@ impl Transaction {
                 reply = Ok(*inner);
             }
             match reply {
-                Ok(StepReply::Prepared { intent, result, value }) => {
-                    self.keys[index] = KeyState::Prepared { intent, result, value };
+                Ok(StepReply::Prepared { intent, result, value, timestamp_ms }) => {
+                    self.keys[index] = KeyState::Prepared { intent, result, value, timestamp_ms };
                 }
                 Ok(StepReply::Conflict) => conflicts.push(index),
                 Ok(StepReply::Failed(failure)) => failed.push((index as u32, failure)),
-                Ok(StepReply::Resolved | StepReply::Record(..) | StepReply::Reserved | StepReply::OfItem(..)) => {
-                    refusal = Some(unexpected_reply())
-                }
+                Ok(_) => refusal = Some(unexpected_reply()),
                 Err(error) => {
                     self.keys[index] = KeyState::InDoubt;
                     refusal = Some(error);
@@ -339,16 +350,43 @@ impl Transaction {
             self.phase = Phase::Locking;
             return;
         }
-        let (mut results, mut intents) = (Vec::new(), Vec::new());
+        let (mut results, mut intents, mut timestamps) = (Vec::new(), Vec::new(), Vec::new());
+        let mut histories = BTreeSet::new();
         for (planned, state) in self.plan.items.iter().zip(&self.keys) {
-            let KeyState::Prepared { intent, result, .. } = state else {
+            let KeyState::Prepared { intent, result, timestamp_ms, .. } = state else {
                 self.phase = Phase::Preparing;
                 return;
             };
             results.push(*result);
+            timestamps.extend(*timestamp_ms);
+            if timestamp_ms.is_some() || planned.bucket.has_history() {
+                histories.insert(planned.bucket.id);
+            }
             intents.push((planned.address(), *intent));
         }
-        self.phase = Phase::Deciding(Decision::Committed { results, intents });
+        let is_too_low = failpoints::is_planted(PlantedBug::CommitBelowItsKeys);
+        let timestamp_ms = if is_too_low { timestamps.into_iter().min() } else { timestamps.into_iter().max() };
+        let commit = Decision::Committed { results, intents, timestamp_ms };
+        self.phase = if timestamp_ms.is_none() || failpoints::is_planted(PlantedBug::CommitBelowTheFloor) {
+            Phase::Deciding(commit)
+        } else {
+            Phase::GettingFloors(commit, histories)
+        };
+    }
+
+    /// Raises the timestamp of a commit above the floors in the replies.
+    fn commit_above(&mut self, mut commit: Decision, replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
+        for reply in replies {
+            match (reply, &mut commit) {
+                (Ok(StepReply::Floor(floor_ms)), Decision::Committed { timestamp_ms: Some(timestamp_ms), .. }) => {
+                    *timestamp_ms = floor_ms.saturating_add(1).max(*timestamp_ms);
+                }
+                (Ok(_), _) => return self.give_up(unexpected_reply()),
+                (Err(error), _) => return self.give_up(error),
+            }
+        }
+        self.phase = Phase::Deciding(commit);
+        None
     }
 
     fn restart(&mut self) {
@@ -390,14 +428,14 @@ impl Transaction {
                 let cleanup = if has_discarded { Cleanup::Nothing } else { Cleanup::Withdraw };
                 self.end(cleanup, Err(RequestError::TransactionFailed { item, failure }))
             }
-            Decision::Committed { results, intents } => {
+            Decision::Committed { results, intents, timestamp_ms } => {
                 let mut values = Vec::new();
                 for state in &mut self.keys {
                     if let KeyState::Prepared { value, .. } = state {
                         values.push(value.take());
                     }
                 }
-                let cleanup = if is_own { Cleanup::Apply(intents) } else { Cleanup::Withdraw };
+                let cleanup = if is_own { Cleanup::Apply(intents, timestamp_ms) } else { Cleanup::Withdraw };
                 self.end(cleanup, Ok(Committed { results, values }))
             }
         }
@@ -432,8 +470,8 @@ impl Transaction {
     pub fn into_resolution(self) -> Option<Resolution> {
         let touched = self.touched_keys();
         match self.phase {
-            Phase::Ended(Cleanup::Apply(intents)) if !intents.is_empty() => {
-                Some(Resolution::applying(self.owner, intents))
+            Phase::Ended(Cleanup::Apply(intents, timestamp_ms)) if !intents.is_empty() => {
+                Some(Resolution::applying(self.owner, intents, timestamp_ms))
             }
             Phase::Ended(Cleanup::Withdraw) => Some(Resolution::withdrawing(self.owner, touched)),
             _ => None,

@@ -127,7 +127,7 @@ impl KeyLocks {
     }
 
     fn release(&self, key: &KeyAddress) -> KeyStep {
-        (key.clone(), Step::Resolve { attempt: self.owner.attempt, committed: None })
+        (key.clone(), Step::Resolve { attempt: self.owner.attempt, committed: None, timestamp_ms: None })
     }
 }
 

@@ -20,6 +20,8 @@ pub struct Resolution {
     owner: IntentOwner,
     /// The keys that may have an intent, each with the version that the commit names.
     keys: Vec<(KeyAddress, Option<u64>)>,
+    /// The timestamp of the commit, if it has one.
+    timestamp_ms: Option<u64>,
     phase: Phase,
 }
 
@@ -36,17 +38,22 @@ enum Phase {
 
 impl Resolution {
     pub fn of(UnresolvedTransaction { owner, key }: UnresolvedTransaction) -> Self {
-        Self { owner, keys: Vec::from_iter(key.map(|key| (key, None))), phase: Phase::Aborting }
+        Self { owner, keys: Vec::from_iter(key.map(|key| (key, None))), timestamp_ms: None, phase: Phase::Aborting }
     }
 
     /// For a coordinator that has sent no commit, or has learned that its commit has failed.
     pub(super) fn withdrawing(owner: IntentOwner, keys: Vec<KeyAddress>) -> Self {
-        Self { owner, keys: keys.into_iter().map(|key| (key, None)).collect(), phase: Phase::Withdrawing }
+        Self {
+            owner,
+            keys: keys.into_iter().map(|key| (key, None)).collect(),
+            timestamp_ms: None,
+            phase: Phase::Withdrawing,
+        }
     }
 
-    pub(super) fn applying(owner: IntentOwner, intents: Vec<(KeyAddress, u64)>) -> Self {
+    pub(super) fn applying(owner: IntentOwner, intents: Vec<(KeyAddress, u64)>, timestamp_ms: Option<u64>) -> Self {
         let keys = intents.into_iter().map(|(key, version)| (key, Some(version))).collect();
-        Self { owner, keys, phase: Phase::Applying }
+        Self { owner, keys, timestamp_ms, phase: Phase::Applying }
     }
 
     pub fn owner(&self) -> &IntentOwner {
@@ -64,7 +71,8 @@ impl Resolution {
         let mut steps = Vec::new();
         if matches!(self.phase, Phase::Withdrawing | Phase::Discarding | Phase::Applying) {
             for (key, committed) in &self.keys {
-                steps.push((key.clone(), Step::Resolve { attempt: *attempt, committed: *committed }));
+                let step = Step::Resolve { attempt: *attempt, committed: *committed, timestamp_ms: self.timestamp_ms };
+                steps.push((key.clone(), step));
             }
         }
         match self.phase {
@@ -91,7 +99,9 @@ impl Resolution {
 
     /// The phase after the `Abort`: applies the intents if this attempt has committed, or else discards them.
     fn follow(&mut self, record: Option<TransactionRecord>) -> Phase {
-        let Some(TransactionRecord { attempt, decision: Some(Decision::Committed { intents, .. }), .. }) = record
+        let Some(TransactionRecord {
+            attempt, decision: Some(Decision::Committed { intents, timestamp_ms, .. }), ..
+        }) = record
         else {
             return Phase::Discarding;
         };
@@ -100,6 +110,7 @@ impl Resolution {
             return Phase::Discarding;
         }
         self.keys = intents.into_iter().map(|(key, version)| (key, Some(version))).collect();
+        self.timestamp_ms = timestamp_ms;
         Phase::Applying
     }
 }

@@ -50,6 +50,8 @@ pub enum OutOfSpace {
     Disk(NodeId, DiskUsage),
     /// The bucket's size is over its quota.
     Quota { name: String, bytes: u64, quota_bytes: u64 },
+    /// The size of the bucket's history, which has this name, is over the bucket's quota.
+    HistoryQuota { name: String, bytes: u64, quota_bytes: u64 },
 }
 
 impl Growth {
@@ -123,7 +125,11 @@ impl OutOfSpace {
             Self::Quota { ref name, bytes, quota_bytes } if growth == Growth::Adds => {
                 Err(RequestError::QuotaExceeded { name: name.clone(), bytes, quota_bytes })
             }
-            Self::Disk(..) | Self::Quota { .. } => Ok(()),
+            // A history keeps the replaced value.
+            Self::HistoryQuota { ref name, bytes, quota_bytes } if growth != Growth::Frees => {
+                Err(RequestError::QuotaExceeded { name: name.clone(), bytes, quota_bytes })
+            }
+            Self::Disk(..) | Self::Quota { .. } | Self::HistoryQuota { .. } => Ok(()),
         }
     }
 }

@@ -9,7 +9,8 @@
 //!                                         tag 1: a live value; tag 2: a tombstone; tag 3: a counter's reset;
 //!                                         expiry and type follow, unless both are zero; a register has them
 //!                                         always, and then its version and dedup entries; an unresolved
-//!                                         register ends with [due time, intended length + 1 or 0, intent]
+//!                                         register ends with [due time, intended length + 1 or 0, intent],
+//!                                         and an outbox is a fourth field of that list
 //!     dedup ids,                          8 bytes each
 //!     feed dot ]                          only in a bucket with a change feed; decoding drops it
 //! ```
@@ -327,10 +328,13 @@ impl Version {
             if count == FIELDS_OF_UNRESOLVED
                 && let Some(unresolved) = &self.extras.unresolved
             {
-                fields.tuple(UNRESOLVED_FIELDS);
+                fields.tuple(UNRESOLVED_FIELDS + u32::from(!unresolved.outbox.is_empty()));
                 fields.number(unresolved.due_ms);
                 fields.number(unresolved.intended_len.map_or(0, |len| len as u64 + 1));
                 fields.bytes(&unresolved.intent);
+                if !unresolved.outbox.is_empty() {
+                    fields.bytes(&unresolved.outbox);
+                }
             }
         }
     }
@@ -358,11 +362,13 @@ impl Version {
                 extras.register = Some(Box::new(bytes.slice_ref(fields.bytes()?)));
             }
             if count == FIELDS_OF_UNRESOLVED {
-                fields.tuple(UNRESOLVED_FIELDS)?;
+                let has_outbox = fields.clone().list()? > UNRESOLVED_FIELDS;
+                fields.tuple(UNRESOLVED_FIELDS + u32::from(has_outbox))?;
                 let due_ms = fields.number()?;
                 let intended_len = (fields.number()? as usize).checked_sub(1);
                 let intent = bytes.slice_ref(fields.bytes()?);
-                extras.unresolved = Some(Box::new(Unresolved { due_ms, intended_len, intent }));
+                let outbox = if has_outbox { bytes.slice_ref(fields.bytes()?) } else { Bytes::new() };
+                extras.unresolved = Some(Box::new(Unresolved { due_ms, intended_len, intent, outbox }));
             }
             *format |= flags_of(&extras);
         }

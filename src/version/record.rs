@@ -38,15 +38,18 @@ pub struct Extras {
     pub unresolved: Option<Box<Unresolved>>,
 }
 
-/// The mark of a register that has an intent, or that is the record of an unfinished transaction (TRANSACTIONS.md).
+/// The mark of a register that has an intent or an outbox, or that is the record of an unfinished transaction
+/// (TRANSACTIONS.md, HISTORY.md).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unresolved {
     /// The time at which the job `gc` looks at the register, in milliseconds since 1970.
     pub due_ms: u64,
     /// The bytes of the value that the intent stores, with its attributes; `None` if it stores none.
     pub intended_len: Option<usize>,
-    /// The encoded intent; empty for a transaction record.
+    /// The encoded intent; empty if the register has none.
     pub intent: Bytes,
+    /// The encoded changes that no drainer has trimmed yet.
+    pub outbox: Bytes,
 }
 
 impl Unresolved {
@@ -223,7 +226,7 @@ impl Record {
         self.is_tombstone() && (by_time || self.history.is_within(covers))
     }
 
-    /// Whether the record has neither a value nor an intent.
+    /// Whether the record has no value, intent or outbox.
     pub fn is_tombstone(&self) -> bool {
         self.siblings() == 0 && (self.unresolved().is_none() || failpoints::is_planted(PlantedBug::PurgeAnIntent))
     }

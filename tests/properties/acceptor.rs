@@ -48,6 +48,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         dedup: DedupPolicy::of_keys(1),
         out_of_space: None,
         table: None,
+        history: 0,
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)
     else {

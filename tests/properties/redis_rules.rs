@@ -88,6 +88,7 @@ fn propose(world: &mut World, request: u128, command: &'static str, out_of_space
         dedup: DedupPolicy::of_keys(60_000),
         out_of_space,
         table: None,
+        history: 0,
     };
     match world.execute(&key(), Action::Propose(Stage(3), Box::new(proposal))).remove(0) {
         ReplicaReply::Proposed(proposed) => *proposed,

@@ -323,7 +323,15 @@ impl<C> Proposer<'_, C> {
         let Some(client) = request.client.take() else {
             return;
         };
-        let outcome = outcome.map_err(|error| self.error_of_all_attempts(request, error));
+        let mut outcome = outcome.map_err(|error| self.error_of_all_attempts(request, error));
+        // The acceptors of a bucket that is kept after its deletion serve this node once it knows of the deletion, also for
+        // its requests from before (HISTORY.md, rule 19).
+        let bucket = &request.target.bucket;
+        if self.machine.ring.keeps_as_deleted(bucket) && !bucket.is_deleted() && outcome.is_ok() {
+            let message = format!("the bucket {:?} was truncated or deleted during the request", bucket.name);
+            let kind = if request.operation.is_write() { ErrorKind::OutcomeUnknown } else { ErrorKind::Retry };
+            outcome = Err(RequestError::Other { kind, message });
+        }
         self.state().requests -= 1;
         self.machine.held -= request.message.len();
         let reply = [Effect::Reply(client, outcome)];

@@ -130,7 +130,8 @@ impl<C> Proposer<'_, C> {
 
     fn send(&mut self, to: NodeId, operation: OperationId, target: &Target, stage: Stage, request: AcceptorRequest) {
         let address = Address { bucket: target.bucket.id, key: target.key.clone() };
-        self.effects.push(Effect::Acceptor(to, AcceptorItem { operation, address, stage, request }));
+        let knows_deletion = self.machine.ring.keeps_as_deleted(&target.bucket).then_some(true);
+        self.effects.push(Effect::Acceptor(to, AcceptorItem { operation, address, stage, request, knows_deletion }));
     }
 
     /// Passes a reply of the local replica to the poll `id`.

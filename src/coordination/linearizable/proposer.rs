@@ -234,6 +234,8 @@ impl<C> Proposer<'_, C> {
             dedup: DedupPolicy::of_keys(self.machine.options.attempt_age_max.as_millis() as u64),
             out_of_space: self.out_of_space(&target, &voters),
             table: None,
+            // The target of a busy key passes from batch to batch, but each request has the policy of its arrival.
+            history: batch.requests.iter().map(|request| request.target.bucket.history_number).max().unwrap_or(0),
         };
         if target.bucket.holds_transactions() {
             let now = self.now;
@@ -308,12 +310,15 @@ impl<C> Proposer<'_, C> {
     ///
     /// - the record can't be decoded;
     /// - the value may have expired, which only the proposer may decide;
+    /// - the key has the outbox of an ended history, which the proposer drops;
     /// - the key has an intent, for which requests wait at the proposer; or
     /// - the get is for the change feed, which has logged a write with a higher ballot than the record's.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
         let register = Register::of(&record)?;
-        if request.operation.knows_vote_above(record.stamp()) {
+        if request.operation.knows_vote_above(record.stamp())
+            || register.has_ended_outbox(request.target.bucket.history_number)
+        {
             return None;
         }
         register.read(self.verified_time())

@@ -20,7 +20,8 @@ use crate::message::transaction::{AddressedStep, OnConflict, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
 use crate::register::{
-    Change, Guard, Operation, Outcome, Payload, Port, PortRules, PortWrite, TransactionChange, Verdict, WriteUse,
+    Ballot, Change, Guard, Operation, Outcome, Payload, Port, PortRules, PortWrite, TransactionChange, Verdict,
+    WriteUse,
 };
 use crate::ring::Target;
 use crate::time::Moment;
@@ -70,7 +71,11 @@ impl<C> Request<C> {
         poll: &Poll,
         secret: &ContextSecret,
     ) -> Result<ClientReply, RequestError> {
-        let Outcome { verdict, version, value, payload } = outcome;
+        let Outcome { verdict, version, mut value, payload } = outcome;
+        let wants_outbox = matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Outbox), .. }));
+        if wants_outbox {
+            value = None;
+        }
         if let Some(payload) = payload {
             match *payload {
                 Payload::Commands { replies, len_near_limit } => {
@@ -78,7 +83,10 @@ impl<C> Request<C> {
                 }
                 Payload::Item(reply) => return Ok(encoded_reply(version, encode(&reply), None)),
                 Payload::Step(reply) => return Ok(encoded_reply(version, encode(&reply), None)),
-                Payload::Blocked(_) => {}
+                Payload::Outbox(outbox) if wants_outbox => {
+                    value = Some(Sibling { value: encode(&outbox), attributes: None, expires_ms: None });
+                }
+                Payload::Blocked(_) | Payload::Outbox(_) => {}
             }
         }
         match verdict {
@@ -183,7 +191,7 @@ pub(super) fn operation_of(
         KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => Err(wrong_type(bucket, "on elements")),
         // A get for the change feed. Its context holds the Paxos ballot of a write in the change log, and the get must
         // not return a record older than that write.
-        KeyRequest::Get(Get { part: Some(Part::Settled), context, .. }) => {
+        KeyRequest::Get(Get { part: Some(Part::Settled | Part::Outbox), context, .. }) => {
             let stamp = Context::open(context, secret, bucket.id, &target.key)?.stamp;
             Ok(Operation { stamp, ..Operation::get() })
         }
@@ -254,7 +262,13 @@ fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result
             let (owner, on_conflict, returns_value) = (prepare.owner, prepare.on_conflict, prepare.returns_value);
             (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard)
         }
-        Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
+        Step::Resolve { attempt, committed, timestamp_ms } => {
+            (TransactionChange::Resolve { attempt, committed, timestamp_ms }, Guard::Always)
+        }
+        Step::Trim { history, up_to } => (TransactionChange::Trim(history, Ballot(up_to)), Guard::Always),
+        Step::GetFloor => {
+            return Err(RequestError::BadTransaction { cause: "GetFloor is no step of a register".to_owned() });
+        }
         Step::Reserve(owner) => (TransactionChange::Lock(owner, OnConflict::Wait), Guard::Always),
         Step::TryReserve(owner) => (TransactionChange::Lock(owner, OnConflict::Reply), Guard::Always),
         Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),

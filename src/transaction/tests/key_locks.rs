@@ -149,7 +149,7 @@ fn a_key_lock_replaces_no_intent_of_its_own_request_or_of_another() {
             let owner = first_attempt(&plan(transfer(30)), request, 9);
             for key in ["x", "y"].map(account) {
                 // The first step waits if its key has an intent.
-                let release = Step::Resolve { attempt: owner.attempt, committed: None };
+                let release = Step::Resolve { attempt: owner.attempt, committed: None, timestamp_ms: None };
                 for step in [Step::Reserve(owner.clone()), Step::TryReserve(owner.clone()), release] {
                     let _ = registers.step(&(key.clone(), step));
                 }

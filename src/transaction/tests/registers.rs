@@ -74,7 +74,11 @@ impl Registers {
                 let change = self.change_of(action, expiry);
                 (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard_of(condition))
             }
-            Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
+            Step::Resolve { attempt, committed, timestamp_ms } => {
+                (TransactionChange::Resolve { attempt, committed, timestamp_ms }, Guard::Always)
+            }
+            Step::Trim { history, up_to } => (TransactionChange::Trim(history, Ballot(up_to)), Guard::Always),
+            Step::GetFloor => unreachable!("these buckets have no history"),
             Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
             Step::Reserve(owner) => (TransactionChange::Lock(owner, OnConflict::Wait), Guard::Always),
             Step::TryReserve(owner) => (TransactionChange::Lock(owner, OnConflict::Reply), Guard::Always),
@@ -134,6 +138,7 @@ impl Registers {
             dedup: DedupPolicy::of_keys(60_000),
             out_of_space: None,
             table: None,
+            history: 0,
         }
     }
 }
