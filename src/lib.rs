@@ -7,6 +7,7 @@ pub mod admission;
 pub mod auth;
 pub mod background;
 pub mod bucket;
+pub mod cdc;
 pub mod clock_offset;
 pub mod cluster;
 pub mod config;
@@ -38,5 +39,6 @@ pub mod util;
 pub mod version;
 
 pub use cartwheel_wire::{
-    counters, entropy, failpoints, fixed_settings, key, keyspace, limits, map, node, table, table_buckets, time,
+    counters, entropy, failpoints, fixed_settings, history_buckets, key, keyspace, limits, map, node, table,
+    table_buckets, time,
 };

@@ -36,6 +36,7 @@ pub struct Ring {
     emptied: BTreeMap<BucketId, Moment>,
     /// The policy of each linearizable bucket before its last truncation, by name.
     truncated: BTreeMap<String, Arc<Bucket>>,
+    keeps_deleted_buckets: bool,
     feeds: Arc<[BucketId]>,
     locally_indexed: Arc<BTreeMap<BucketId, Arc<Bucket>>>,
     /// One bucket for each combination of keyspace and quorums: thousands of tables share one.
@@ -69,6 +70,7 @@ impl Ring {
             names: BTreeMap::new(),
             emptied: BTreeMap::new(),
             truncated: BTreeMap::new(),
+            keeps_deleted_buckets: false,
             feeds: Arc::default(),
             locally_indexed: Arc::default(),
             quorum_policies: Vec::new(),
@@ -107,7 +109,7 @@ impl Ring {
     #[must_use]
     pub fn with_layout_at(&self, layout: Layout, now: Moment) -> Self {
         let mut ring = self.with_layout(layout);
-        if ring.last_deleted().is_some() {
+        if ring.last_deleted().is_some() || ring.keeps_deleted_buckets {
             let new = ring.names.keys().filter(|id| !self.names.contains_key(id));
             ring.emptied.extend(new.map(|id| (*id, now)));
         }
@@ -171,6 +173,7 @@ impl Ring {
 
     /// Recomputes `feeds` and `quorum_policies`.
     fn summarize_buckets(&mut self) {
+        self.keeps_deleted_buckets = self.buckets.values().any(|bucket| bucket.is_deleted());
         let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_feed()).map(|bucket| bucket.id));
         feeds.sort();
         self.feeds = feeds.into();
@@ -277,9 +280,17 @@ impl Ring {
         self.truncated.values().find(|old| old.id == id && self.is_deleted(id))
     }
 
+    /// Whether the nodes keep a bucket after its deletion. `bucket` may be its policy from before.
+    #[inline]
+    pub fn keeps_as_deleted(&self, bucket: &Bucket) -> bool {
+        bucket.is_linearizable()
+            && self.keeps_deleted_buckets
+            && self.bucket_of(bucket.id).is_some_and(|own| own.is_deleted())
+    }
+
     /// Fails if a bucket that a request has begun with was truncated or deleted since. The request must have had no effect.
     pub fn check_not_deleted(&self, bucket: &Bucket) -> Result<(), RequestError> {
-        if !self.is_deleted(bucket.id) {
+        if !self.is_deleted(bucket.id) && self.keeps_as_deleted(bucket) == bucket.is_deleted() {
             return Ok(());
         }
         self.bucket(&bucket.name)?;

@@ -8,7 +8,7 @@ use crate::message::client::{
     BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
     RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
-use crate::message::client::{Delete, ErrorKind, Put};
+use crate::message::client::{Delete, ErrorKind, HistoryRead, Put};
 use crate::message::client::{MetadataExport, Query, Transact, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
@@ -35,6 +35,7 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         Query::KIND => decode(kind, body).map(|Query { bucket, .. }| bucket),
         Watch::KIND => decode(kind, body).map(|Watch { bucket, .. }| bucket),
+        HistoryRead::KIND => decode(kind, body).map(|HistoryRead { bucket, .. }| bucket),
         _ => return Ok(None),
     };
     bucket.map(Some).map_err(RequestError::malformed)

@@ -1,4 +1,5 @@
-//! The buckets that the nodes keep for other buckets: for transaction records, for index entries, and for all tables.
+//! The buckets that the nodes keep for other buckets: for transaction records, for index entries, for all tables, and
+//! for histories.
 //!
 //! They come and go in the metadata revisions of the buckets that need them, so no transaction and no write of an item
 //! waits for a majority of the members.
@@ -46,7 +47,12 @@ fn needed_buckets(metadata: &Metadata) -> BTreeMap<String, Bucket> {
     let mut keyspaces = BTreeSet::new();
     for bucket in metadata.buckets.iter().filter(|bucket| bucket.is_linearizable() && !bucket.is_derived()) {
         keyspaces.insert(bucket.keyspace());
-        if let Some(schema) = &bucket.table {
+        if bucket.has_history() {
+            needed.push(Bucket::of_history(bucket));
+        }
+        if let Some(schema) = &bucket.table
+            && !bucket.is_deleted()
+        {
             has_tables = true;
             if schema.has_global_indexes() {
                 needed.push(Bucket::of_indexes(bucket));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::histories::check_edit_for_history;
 use super::tables::{check_edit_for_tables, with_next_schema};
 use crate::bucket::{Bucket, ValueType};
 use crate::entropy::Entropy;
@@ -50,7 +51,9 @@ pub struct CommandId {
 pub fn newer_metadata_may_allow(bucket: &Bucket, refusal: &RequestError) -> bool {
     match refusal {
         RequestError::VersionInactive { .. } | RequestError::BucketExists { .. } => true,
-        RequestError::BadBucket { .. } => !bucket.is_derived() && bucket.check(usize::MAX).is_ok(),
+        RequestError::BadBucket { .. } => {
+            !bucket.is_derived() && bucket.clone().with_first_history().check(usize::MAX).is_ok()
+        }
         _ => false,
     }
 }
@@ -99,9 +102,11 @@ impl Ring {
                 bucket.name
             )));
         }
+        bucket = bucket.with_first_history();
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
         self.check_version_for(&bucket)?;
+        self.check_new_history(None, &bucket)?;
         self.check_room_for_a_bucket()?;
         epoch.metadata.check_room_for_schema(None, &bucket)?;
         self.check_database(&bucket)?;
@@ -128,9 +133,9 @@ impl Ring {
         Ok(())
     }
 
-    /// Fails if the cluster has `BUCKETS_MAX` buckets. Derived buckets don't count.
+    /// Fails if the cluster has `BUCKETS_MAX` buckets. Derived and deleted buckets don't count.
     pub(super) fn check_room_for_a_bucket(&self) -> Result<(), RequestError> {
-        if self.buckets().filter(|bucket| !bucket.is_derived()).count() >= BUCKETS_MAX {
+        if self.buckets().filter(|bucket| !bucket.is_derived() && !bucket.is_deleted()).count() >= BUCKETS_MAX {
             return Err(RequestError::BadBucket { cause: format!("limit of {BUCKETS_MAX} buckets reached") });
         }
         Ok(())
@@ -186,19 +191,21 @@ impl Ring {
         epochs.try_for_each(|epoch| has_majority(epoch, saved))
     }
 
-    /// The layout in which the bucket with this id is changed; `None` if nothing is left to do.
+    /// The layout in which the bucket with this id is changed; `None` if nothing is left to do. `verified` is the cluster
+    /// time, if it is verified.
     pub fn with_changed_bucket(
         &self,
         name: &str,
         id: BucketId,
         change: BucketEdit,
-        now: FeedTime,
+        (now, verified): (FeedTime, Option<WallTime>),
         entropy: &mut dyn Entropy,
     ) -> Result<Option<Epoch>, RequestError> {
         self.check_not_restoring()?;
         let (epoch, bad) = (&self.layout.state().epoch, |cause: String| RequestError::BadBucket { cause });
         let Some(bucket) = self.bucket_of(id).filter(|bucket| bucket.name == name) else {
-            let is_done = self.is_deleted(id) && matches!(change, BucketEdit::Truncate | BucketEdit::Delete);
+            let is_gone = self.is_deleted(id) || self.bucket_of(id).is_some_and(|own| own.is_deleted());
+            let is_done = is_gone && matches!(change, BucketEdit::Truncate | BucketEdit::Delete);
             return if is_done {
                 Ok(None)
             } else {
@@ -212,13 +219,18 @@ impl Ring {
             )));
         }
         check_edit_for_tables(bucket, &change)?;
+        check_edit_for_history(bucket, &change)?;
         // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
         let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
         let bucket = if sets_levels { bucket } else { self.set_policy(bucket) };
+        let kept = self.kept_after(bucket, &change, verified)?;
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
             BucketEdit::Schema(schema) => Some(with_next_schema(bucket, schema)?),
-            BucketEdit::Truncate => Some(Bucket { id: self.fresh_id(bucket, entropy), ..bucket.clone() }),
+            BucketEdit::Truncate => {
+                let empty = Bucket { id: self.fresh_id(bucket, entropy), ..bucket.clone() };
+                Some(empty.with_first_history().with_next_stream(verified.map_or(0, |now| now.0)))
+            }
             BucketEdit::Delete if name == "default" => {
                 return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
             }
@@ -232,12 +244,7 @@ impl Ring {
             BucketEdit::RaiseVersions => return Ok(None),
         };
         if let Some(next) = &next {
-            if next.key_len_max < bucket.key_len_max {
-                return Err(bad(format!(
-                    "key_len_max can only grow from {}: longer keys could not be read or deleted",
-                    bucket.key_len_max
-                )));
-            }
+            check_key_len_max(bucket, next)?;
             if next == self.set_policy(bucket) {
                 return Ok(None);
             }
@@ -245,6 +252,7 @@ impl Ring {
             epoch.metadata.check_room_for_schema(Some(bucket), next)?;
             self.check_database(next)?;
             self.check_version_for(next)?;
+            self.check_new_history(Some(bucket), next)?;
             if sets_levels {
                 self.check_overlap(next)?;
             }
@@ -253,15 +261,16 @@ impl Ring {
             metadata.renumber(bucket.redis_database, next.as_ref().and_then(|next| next.redis_database));
             metadata.buckets.retain(|bucket| bucket.id != id);
             if next.as_ref().is_none_or(|next| next.id != id)
+                && kept.is_none()
                 && !failpoints::is_planted(PlantedBug::DropDeletedBucketIds)
             {
                 metadata.note_deleted(id);
             }
-            revise_feed(metadata, bucket, next.as_ref(), now, entropy);
+            revise_feed(metadata, bucket, kept.as_ref().or(next.as_ref()), now, entropy);
             if next.is_none() {
                 metadata.users.revoke_all(name);
             }
-            metadata.buckets.extend(next);
+            metadata.buckets.extend(kept.into_iter().chain(next));
         })))
     }
 
@@ -304,6 +313,15 @@ impl Ring {
             }
         }
     }
+}
+
+fn check_key_len_max(bucket: &Bucket, next: &Bucket) -> Result<(), RequestError> {
+    let old = bucket.key_len_max;
+    if next.key_len_max < old {
+        let cause = format!("key_len_max can only grow from {old}: longer keys could not be read or deleted");
+        return Err(RequestError::BadBucket { cause });
+    }
+    Ok(())
 }
 
 /// Updates the `FeedState` of an edited bucket: a new nonce if its feed is turned on, and `kept_from` if its retention
@@ -461,7 +479,7 @@ mod tests {
 
         let id = later.bucket("locks").unwrap().id;
         let raised =
-            later.with_changed_bucket("locks", id, BucketEdit::RaiseVersions, FeedTime::default(), &mut Always(0));
+            later.with_changed_bucket("locks", id, BucketEdit::RaiseVersions, Default::default(), &mut Always(0));
         assert_eq!(floor(later.with_round_floor(raised.unwrap().unwrap(), Some(WallTime(20_000)))), Some(20_000));
     }
 }

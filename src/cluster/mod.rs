@@ -6,6 +6,7 @@ mod databases;
 mod decommission;
 mod derived_buckets;
 mod force_remove;
+mod histories;
 mod holders;
 mod metadata;
 mod phases;

@@ -86,6 +86,7 @@ impl Ring {
                 next.buckets.push(bucket.clone());
             } else if ring.lacks(bucket)? {
                 ring.check_database(bucket)?;
+                ring.check_new_history(None, bucket)?;
                 ring.insert(bucket.clone());
                 next.renumber(None, bucket.redis_database);
                 next.buckets.push(bucket.clone());
@@ -135,6 +136,9 @@ impl Ring {
         let end = |metadata: &mut Metadata| {
             (metadata.restoring, metadata.was_restored) = (None, true);
             metadata.prepare_restored_tables();
+            for position in 0..metadata.buckets.len() {
+                metadata.buckets[position].note_restored_keys();
+            }
         };
         (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))
     }
@@ -147,6 +151,9 @@ impl Ring {
             return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
         let bad = |cause| RequestError::BadBucket { cause };
+        if bucket.is_deleted() || bucket.holds_history() {
+            return Err(bad(format!("no backup has a bucket like {:.64}", bucket.name)));
+        }
         if bucket.id.is_partitioned() != bucket.partitioned {
             let name = &bucket.name;
             return Err(bad(format!("{name} is partitioned, and its backup is by a program that does not know that")));

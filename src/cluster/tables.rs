@@ -27,7 +27,7 @@ pub(super) fn check_edit_for_tables(bucket: &Bucket, change: &BucketEdit) -> Res
     Ok(())
 }
 
-/// The policy of a table with the next revision of its schema.
+/// The policy of a table with the next revision of its schema, and with the history that this revision needs.
 pub(super) fn with_next_schema(bucket: &Bucket, next: Arc<TableSchema>) -> Result<Bucket, RequestError> {
     let Some(schema) = &bucket.table else {
         return Err(bad(format!("{} is no DynamoDB table", bucket.name)));
@@ -42,7 +42,7 @@ pub(super) fn with_next_schema(bucket: &Bucket, next: Arc<TableSchema>) -> Resul
     if next.key != schema.key || !next.indexes.iter().all(is_valid) {
         return Err(bad("the keys of a table and its indexes never change, and a new index needs a backfill".into()));
     }
-    Ok(bucket.clone().with_schema(next))
+    Ok(bucket.clone().with_schema(next).with_history_for_stream())
 }
 
 impl Metadata {
@@ -62,11 +62,12 @@ impl Metadata {
         Ok(())
     }
 
-    /// After a restore, backfills all global indexes, and turns each time to live off.
+    /// After a restore, backfills all global indexes, turns each time to live off, and ends the streams.
     pub(super) fn prepare_restored_tables(&mut self) {
         for position in 0..self.buckets.len() {
             if let Some(schema) = &mut self.buckets[position].table {
                 Arc::make_mut(schema).prepare_restored();
+                self.buckets[position] = self.buckets[position].clone().with_history_for_stream();
             }
         }
     }
@@ -74,4 +75,95 @@ impl Metadata {
 
 fn bad(cause: String) -> RequestError {
     RequestError::BadBucket { cause }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::client::BucketUpdate;
+    use crate::table::{KeyAttribute, KeySchema, KeyType, STREAM_RETENTION_MS, StreamEnd, StreamView, TableStream};
+
+    const DAY: u64 = STREAM_RETENTION_MS;
+
+    fn stream() -> Option<TableStream> {
+        Some(TableStream::new(StreamView::KeysOnly, 5, None))
+    }
+
+    fn table(stream: Option<TableStream>) -> Bucket {
+        let schema = TableSchema {
+            key: KeySchema { partition: KeyAttribute { name: "id".to_owned(), key_type: KeyType::String }, sort: None },
+            indexes: Vec::new(),
+            ttl: None,
+            created_ms: 0,
+            revision: 0,
+            is_protected: false,
+            settings: String::new(),
+            ttl_delay_ms: 0,
+            stream,
+            is_history_for_stream: false,
+        };
+        Bucket::of_table("orders".to_owned(), schema)
+    }
+
+    fn revised(bucket: &Bucket, change: impl FnOnce(&mut TableSchema)) -> Bucket {
+        let mut next = TableSchema::clone(bucket.table.as_ref().unwrap());
+        next.revision += 1;
+        change(&mut next);
+        let revised = with_next_schema(bucket, Arc::new(next)).unwrap();
+        revised.check(3).unwrap();
+        revised
+    }
+
+    fn updated(bucket: &Bucket, history_ms: u64) -> Bucket {
+        BucketUpdate { history_ms: Some(history_ms), ..BucketUpdate::default() }.applied_to(bucket)
+    }
+
+    #[test]
+    fn a_history_that_only_a_stream_needs_begins_and_ends_with_the_stream() {
+        for streamed in [table(stream()), revised(&table(None), |schema| schema.stream = stream())] {
+            assert_eq!(streamed.history_ms, DAY);
+            assert!(!revised(&streamed, TableSchema::prepare_restored).has_history());
+        }
+    }
+
+    #[test]
+    fn a_history_that_was_asked_for_outlasts_a_stream() {
+        let before = revised(&updated(&table(None), 7 * DAY), |schema| schema.stream = stream());
+        let short = revised(&updated(&table(None), DAY / 2), |schema| schema.stream = stream());
+        for (streamed, history_ms) in [(before, 7 * DAY), (short, DAY), (updated(&table(stream()), DAY), DAY)] {
+            let ended = revised(&streamed, |schema| schema.stream = None);
+            assert_eq!((ended.history_ms, ended.history_number), (history_ms, streamed.history_number));
+        }
+    }
+
+    #[test]
+    fn the_end_of_recovery_leaves_only_what_a_stream_needs() {
+        for (stream, history_ms) in [(stream(), DAY), (None, 0)] {
+            let ended = revised(&updated(&table(stream), 35 * DAY), |schema| schema.is_history_for_stream = true);
+            assert_eq!(ended.history_ms, history_ms);
+        }
+    }
+
+    #[test]
+    fn no_stream_is_left_without_its_history() {
+        assert!(updated(&table(stream()), DAY - 1).check(3).is_err());
+        let off = updated(&table(stream()), 0);
+        assert!(off.check(3).is_ok() && off.table.unwrap().stream.is_none());
+    }
+
+    #[test]
+    fn a_change_of_the_history_fails_a_concurrent_change_of_the_schema() {
+        let next = revised(&table(None), |schema| schema.stream = stream()).table.unwrap();
+        assert_eq!(with_next_schema(&updated(&table(None), 7 * DAY), next), Err(RequestError::condition_failed(true)));
+    }
+
+    #[test]
+    fn a_truncation_gives_an_enabled_stream_a_new_label_and_drops_a_disabled_stream() {
+        let late = stream().map(|stream| TableStream { first_segment: 9, ..stream });
+        let next = table(late).with_next_stream(0).table.unwrap().stream.unwrap();
+        assert_eq!((next.created_ms, next.first_segment), (6, 1));
+        let disabled = stream().map(|stream| TableStream { end: Some(StreamEnd { time_ms: 7, segment: 3 }), ..stream });
+        assert!(!table(disabled).with_next_stream(0).has_history());
+        assert!(!disabled.unwrap().has_expired(7 + DAY) && disabled.unwrap().has_expired(8 + DAY));
+    }
 }

@@ -210,6 +210,16 @@ impl Cursor {
         }
     }
 
+    /// Makes an initial scan pause until the watch has caught up with the logs.
+    pub fn pause_scan(&mut self) {
+        self.reads_logs_first = self.unread.is_some();
+    }
+
+    /// Whether the initial scan has not ended.
+    pub fn has_unread_keys(&self) -> bool {
+        self.unread.is_some()
+    }
+
     /// Whether the next page belongs to the initial scan of all keys.
     pub fn is_reading_all(&self) -> bool {
         self.next_record().is_some()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::failure::Sickness;
-use crate::message::client::{ClockStatus, LaggingIndexes, LargeCollection};
+use crate::message::client::{ClockStatus, LaggingHistory, LaggingIndexes, LargeCollection};
 use crate::node::NodeId;
 use crate::store::{DiskPressure, DiskUsage};
 
@@ -93,6 +93,8 @@ pub enum Cause {
     LargeCollection(LargeCollection),
     /// The indexer of a DynamoDB table is behind. A backfill that makes progress is only a notice.
     LaggingIndexes(LaggingIndexes),
+    /// The drainer of a history is behind.
+    LaggingHistory(LaggingHistory),
 }
 
 impl Cause {
@@ -161,6 +163,7 @@ impl Cause {
                 format!("the key {key:?} of the Redis database {database} has {bytes} of at most {limit} bytes")
             }
             Self::LaggingIndexes(lagging) => lag_message(lagging),
+            Self::LaggingHistory(lagging) => history_message(lagging),
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -202,7 +205,7 @@ impl Cause {
             Self::CertificateExpired { .. } => "Renew the certificate with `cartwheel cert node`, or replace the CA.",
             Self::WouldNotStart { .. } => "Correct the files: `cartwheel check-config` on that node names the fault.",
             Self::ExtensionStalled { .. } => {
-                "Fix the cause within the feed's retention, or the extension reads all again."
+                "Fix the cause within the retention, or the extension reads all keys of a feed again, or misses changes of a history."
             }
             Self::ExtensionLagging { .. } => "Wait if it follows an import or a first start; or slow the writers down.",
             Self::MixedVersions { .. } => "Finish the rolling upgrade, or roll it back.",
@@ -231,6 +234,7 @@ impl Cause {
             }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::LaggingIndexes(_) => "Fix the error if there is one, or wait: the indexes may lack some items.",
+            Self::LaggingHistory(_) => "Fix the error if there is one, or wait: busy keys may refuse writes meanwhile.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
@@ -261,6 +265,14 @@ fn lag_message(LaggingIndexes { table, indexes, lag_ms, is_backfilling, error }:
     let subject = if indexes.is_empty() { "time to live".to_owned() } else { format!("index {}", indexes.join(", ")) };
     let state = if *is_backfilling { "has been backfilling" } else { "has lagged" };
     let message = format!("the {subject} of the table {table} {state} for {} s", lag_ms / 1000);
+    match error {
+        Some(error) => format!("{message}: {error}"),
+        None => message,
+    }
+}
+
+fn history_message(LaggingHistory { bucket, lag_ms, error }: &LaggingHistory) -> String {
+    let message = format!("the history of the bucket {bucket} has lagged for {} s", lag_ms / 1000);
     match error {
         Some(error) => format!("{message}: {error}"),
         None => message,

@@ -142,6 +142,7 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
             causes.push(Cause::LaggingIndexes(lagging.clone()));
         }
     }
+    causes.extend(status.lagging_histories.iter().cloned().map(Cause::LaggingHistory));
     if status.transactions.stuck > 0 {
         causes.push(Cause::StuckTransactions { node, transactions: status.transactions.stuck });
     }

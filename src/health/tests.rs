@@ -160,6 +160,7 @@ fn status(node: u64) -> StatusDescription {
         transactions: Default::default(),
         redis: Default::default(),
         lagging_indexes: Vec::new(),
+        lagging_histories: Vec::new(),
     }
 }
 

@@ -1,0 +1,57 @@
+//! Histories in the cluster metadata: what they need, and the deleted buckets that they keep.
+
+use crate::bucket::Bucket;
+use crate::limits::HISTORIES_MAX;
+use crate::message::client::{BucketEdit, RequestError};
+use crate::message::hello::VERSION_OF_1_2;
+use crate::ring::Ring;
+use crate::time::WallTime;
+
+pub(super) fn check_edit_for_history(bucket: &Bucket, change: &BucketEdit) -> Result<(), RequestError> {
+    if bucket.holds_history() && *change != BucketEdit::RaiseVersions {
+        let cause = format!("the nodes keep a history in {}: change the bucket of that history instead", bucket.name);
+        return Err(RequestError::BadBucket { cause });
+    }
+    if bucket.is_deleted() && !matches!(change, BucketEdit::Delete | BucketEdit::RaiseVersions) {
+        let cause = format!("{} is a deleted bucket, which can only be restored or purged", bucket.name);
+        return Err(RequestError::BadBucket { cause });
+    }
+    Ok(())
+}
+
+impl Ring {
+    /// Refuses a policy that turns a history on, if the cluster can't have it.
+    pub(super) fn check_new_history(&self, before: Option<&Bucket>, after: &Bucket) -> Result<(), RequestError> {
+        if !after.has_history() || before.is_some_and(|before| before.has_history() && before.id == after.id) {
+            return Ok(());
+        }
+        self.require_version(VERSION_OF_1_2, "a history")?;
+        if self.buckets().filter(|bucket| bucket.has_history()).count() >= HISTORIES_MAX {
+            let cause = format!(
+                "limit of {HISTORIES_MAX} buckets with a history reached, deleted and truncated ones included: `cartwheel bucket list` names these, and `cartwheel bucket delete` purges them"
+            );
+            return Err(RequestError::BadBucket { cause });
+        }
+        Ok(())
+    }
+
+    /// The policy under which the nodes keep a bucket that this edit deletes or truncates, if it has a history.
+    pub(super) fn kept_after(
+        &self,
+        bucket: &Bucket,
+        change: &BucketEdit,
+        verified: Option<WallTime>,
+    ) -> Result<Option<Bucket>, RequestError> {
+        if !bucket.has_history() || bucket.is_deleted() || !matches!(change, BucketEdit::Truncate | BucketEdit::Delete)
+        {
+            return Ok(None);
+        }
+        // A clock that is behind would end the retention early.
+        let Some(now) = verified else {
+            let cause = "a deleted bucket is kept from the cluster time on, which is not verified: \
+                         start a majority of the members, and correct their clocks";
+            return Err(RequestError::LayoutUndecided { cause: cause.to_owned() });
+        };
+        Ok(Some(self.set_policy(bucket).deleted_at(now)))
+    }
+}
