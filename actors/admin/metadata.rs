@@ -188,12 +188,15 @@ impl MetadataAdmin {
         self.refresh("changes of buckets").await?;
         let next = |ring: &Ring| {
             let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
-            let now = self.layouts.cluster_clock.feed_time();
+            let now = (self.layouts.cluster_clock.feed_time(), self.layouts.cluster_clock.verified());
             ring.with_changed_bucket(&name, id, change.clone(), now, &mut *self.layouts.entropy.fork())
         };
         let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
             return Err(deleted_since());
+        }
+        if matches!(change, BucketEdit::Update(update) if update.history_ms.is_some_and(|ms| ms > 0)) {
+            self.announce_history(&ring).await?;
         }
         // A client before 1.2 can't decode a bucket of maps.
         let mut buckets = list(&ring);
@@ -364,13 +367,7 @@ impl MetadataAdmin {
         if failpoints::is_planted(PlantedBug::ReuseDatabaseAtOnce) {
             return Ok(());
         }
-        let saved = self.push(ring, None).await;
-        let mut silent = Vec::new();
-        for member in self.layouts.describe().members {
-            if !member.is_gone() && !saved.contains(&member.node) {
-                silent.push(member.node.to_string());
-            }
-        }
+        let silent = self.push_to_all(ring).await;
         if silent.is_empty() {
             return Ok(());
         }
@@ -379,6 +376,31 @@ impl MetadataAdmin {
             silent.join(", ")
         );
         Err(RequestError::LayoutRefused { cause })
+    }
+
+    /// Makes sure that no proposer leaves a change out of a history: every node must save this layout.
+    async fn announce_history(&self, ring: &Ring) -> Result<(), RequestError> {
+        let silent = self.push_to_all(ring).await;
+        if silent.is_empty() {
+            return Ok(());
+        }
+        let cause = format!(
+            "the history is on, but {} did not reply, and may leave writes out of it: repeat the command once every node is up or removed",
+            silent.join(", ")
+        );
+        Err(RequestError::LayoutUndecided { cause })
+    }
+
+    /// Pushes the layout, and returns the names of the members that have not saved it.
+    async fn push_to_all(&self, ring: &Ring) -> Vec<String> {
+        let saved = self.push(ring, None).await;
+        let mut silent = Vec::new();
+        for member in self.layouts.describe().members {
+            if !member.is_gone() && !saved.contains(&member.node) {
+                silent.push(member.node.to_string());
+            }
+        }
+        silent
     }
 
     /// The time limits of a request. Both are below `wait`, so that the client gets an error before its own timeout.

@@ -116,6 +116,7 @@ impl StatusAdmin {
     async fn status(&self) -> StatusDescription {
         let shards = self.shards();
         let ranking = self.shards.monitor.ranking.current();
+        let tables = self.tables.lock().clone();
         let described = (0..).zip(&shards).map(|(shard, stats)| self.shard(shard, stats));
         StatusDescription {
             node: self.identity.node,
@@ -143,7 +144,8 @@ impl StatusAdmin {
             shared_settings: self.shared_settings.clone(),
             sickness: ranking.lasting_sickness,
             is_disk_hung: ranking.is_disk_hung && ranking.lasting_sickness.is_some(),
-            lagging_indexes: self.tables.lock().lagging.clone(),
+            lagging_indexes: tables.lagging,
+            lagging_histories: tables.lagging_histories,
             transactions: *self.transactions.lock(),
             redis: self.redis.lock().status(self.shards.clock.now()),
         }
@@ -155,7 +157,8 @@ impl StatusAdmin {
 
     fn over_quota(&self) -> Vec<String> {
         let ring = self.shards.ring.current();
-        let buckets = ring.buckets().filter(|bucket| bucket.is_over_quota(self.shards.meter.size_of(bucket).1));
+        let buckets = ring.buckets().filter(|bucket| !bucket.is_deleted());
+        let buckets = buckets.filter(|bucket| bucket.is_over_quota(self.shards.meter.size_of(bucket).1));
         buckets.map(|bucket| bucket.name.clone()).collect()
     }
 

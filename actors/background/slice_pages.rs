@@ -16,6 +16,7 @@ use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::NodeId;
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
 use cartwheel::transfer::{NewTable, Page};
+use cartwheel::version::Record;
 
 use super::context::NodeContext;
 use super::ingestion::Ingestion;
@@ -23,7 +24,13 @@ use super::key_pulls::KeyPulls;
 use crate::bridge::Router;
 
 pub(super) fn routes(node: &Arc<NodeContext>, router: &mut Router) {
-    node.route(router, async |node, read: SliceRead| SlicePages(&node).slice_page(read).await);
+    let own = Arc::clone(node);
+    router.route_command(move |read: SliceRead, envelope| {
+        // Only the request of a client has an authority.
+        let (node, reader) =
+            (Arc::clone(&own), if envelope.authority.is_some() { Reader::Backup } else { Reader::Peer });
+        async move { SlicePages(&node).slice_page(read, reader).await }
+    });
     node.route(router, async |node, read: KeyLogRead| SlicePages(&node).key_log_page(read).await);
     node.route(router, async |node, leaves: SliceLeaves| SlicePages(&node).slice_sums(leaves).await);
     node.route(router, async |node, write: SliceWrite| SlicePages(&node).slice_write(write).await);
@@ -32,14 +39,20 @@ pub(super) fn routes(node: &Arc<NodeContext>, router: &mut Router) {
 /// Stored keys with their records.
 type Entries = Vec<(Bytes, Bytes)>;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    Peer,
+    Backup,
+}
+
 #[derive(Clone, Copy)]
 struct SlicePages<'a>(&'a NodeContext);
 
 impl SlicePages<'_> {
-    async fn slice_page(self, request: SliceRead) -> Result<SlicePage, RequestError> {
+    async fn slice_page(self, request: SliceRead, reader: Reader) -> Result<SlicePage, RequestError> {
         let slice = self.slice(request.partition, request.n, request.keyspace)?;
         self.check_complete(slice)?;
-        let (entries, through) = if request.keys.is_empty() {
+        let (mut entries, through) = if request.keys.is_empty() {
             let read = self.0.reader.read(Page::range(&request, self.0.partition_bits())).await?;
             let last = read.entries.last().filter(|_| !read.whole).map(|(key, _)| key.clone());
             (read.entries, last)
@@ -48,12 +61,34 @@ impl SlicePages<'_> {
         };
         // Cleanup may have dropped the slice before the read.
         self.check_complete(slice)?;
+        if reader == Reader::Backup {
+            self.empty_histories(slice, &mut entries);
+        }
         let ClientLoad { answered, slow } = self.0.shards.client_load();
         Ok(SlicePage {
             records: Page::pack(&entries),
             through: through.unwrap_or_default(),
             requests: (answered, slow),
         })
+    }
+
+    /// Leaves only the digests of the segments of histories, which a backup needs for its sums and does not store.
+    fn empty_histories(self, slice: SliceId, entries: &mut Entries) {
+        let ring = self.0.ring();
+        let histories =
+            Vec::from_iter(ring.buckets_in(slice.keyspace).filter(|own| own.holds_history()).map(|own| own.id));
+        if histories.is_empty() {
+            return;
+        }
+        for (key, record) in entries {
+            // A corrupt record must stay corrupt, so that the backup turns to another owner.
+            if StoredKey::bucket_of(key).is_some_and(|bucket| histories.contains(&bucket))
+                && Record::check(record).is_ok()
+                && let Ok(emptied) = Record::without_contents(record)
+            {
+                *record = emptied;
+            }
+        }
     }
 
     /// The records of the first keys, and the last of these keys unless it is the last of all.

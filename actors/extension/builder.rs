@@ -14,7 +14,7 @@ use futures::future::{FutureExt, LocalBoxFuture};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::consumer::{Consumed, Consumer};
+use super::consumer::{Consumed, ConsumedHistory, Consumer, Source};
 use super::handle::{Environment, NodeHandle};
 use super::mailbox_proxy::{MailboxProxy, Request};
 use super::runtime_state::RuntimeState;
@@ -122,11 +122,28 @@ where
 
     /// Sends the actor the changes of a bucket, which must have a feed. The cluster divides the changes among its nodes,
     /// and delivers each at least once. `bucket` takes the bucket's name from the settings.
-    pub fn consumes(mut self, bucket: fn(&S) -> String) -> Self
+    pub fn consumes(self, bucket: fn(&S) -> String) -> Self
     where
         A: Handler<Consumed>,
     {
-        self.consumes = Some((bucket, |node, bucket, mailbox| Consumer::run(node, bucket, mailbox).boxed_local()));
+        self.consuming::<Consumed>(bucket)
+    }
+
+    /// Sends the actor every change in a bucket's history, at least once, and in order for each key. One node of the
+    /// cluster gets all changes. An extension consumes one feed or one history, so this replaces [`Self::consumes`].
+    pub fn consumes_history(self, bucket: fn(&S) -> String) -> Self
+    where
+        A: Handler<ConsumedHistory>,
+    {
+        self.consuming::<ConsumedHistory>(bucket)
+    }
+
+    fn consuming<M: Source>(mut self, bucket: fn(&S) -> String) -> Self
+    where
+        A: Handler<M>,
+    {
+        let consume: Consume<A> = |node, bucket, mailbox| Consumer::<A, M>::run(node, bucket, mailbox).boxed_local();
+        self.consumes = Some((bucket, consume));
         self
     }
 

@@ -4,6 +4,7 @@
 //!   Extension::new(name, factory)          names, kinds, settings: checked before anything starts
 //!       .answers::<Message>(reach)    ──►  router: MessagePack only from other nodes
 //!       .consumes(bucket)             ──►  this node's shares of a bucket's change feed
+//!       .consumes_history(bucket)     ──►  or, at one node, every change in its history
 //!       .shows_state()               ──►  a line in the status of the node
 //!       .build()                      ──►  NodeOptions::extensions
 //!
@@ -27,7 +28,7 @@ mod supervisor;
 
 pub use builder::{Extension, ExtensionBuilder, NoSettings};
 pub use cartwheel::extension::Reach;
-pub use consumer::{Consumed, SHARES};
+pub use consumer::{Consumed, ConsumedHistory, SHARES};
 pub use data::Data;
 pub(crate) use handle::Environment;
 pub use handle::NodeHandle;

@@ -29,6 +29,8 @@ use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_refusal};
 use crate::extension::{Extension, Registered};
 use crate::runtime::read_metadata;
 use crate::runtime::{Listener, Mailbox, Runtime};
+use crate::server::feed::Watches;
+use crate::server::history::Drainers;
 use crate::server::{Drain, Gateway, Stage, accept_frames};
 use crate::shard::ShardDispatcher;
 use crate::supervision::Supervision;
@@ -165,7 +167,9 @@ pub async fn begin(options: NodeOptions) -> Result<Starting, StartError> {
     let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.wait_for_peers()).await;
     let client = parts.open(config.client_address()).await?;
     parts.services.drain.enter(Stage::Serving);
-    Ok(Starting { gateway: parts.gateway(GATEWAY_REQUESTS_MAX), parts, client, bridge_address })
+    let starting = Starting { gateway: parts.gateway(GATEWAY_REQUESTS_MAX), parts, client, bridge_address };
+    starting.start_drainers();
+    Ok(starting)
 }
 
 /// A node that serves its gateway and its peers, but not yet its client port.
@@ -189,6 +193,14 @@ impl Starting {
         let start = move || supervision.start(name, Mailbox::new(), JobActor(run));
         // No extension can have this name.
         self.parts.options.runtime.shards.run_extension("@jobs", Box::new(start));
+    }
+
+    fn start_drainers(&self) {
+        let NodeParts { background, tails, services, options, .. } = &self.parts;
+        let node = Arc::clone(background);
+        let watches = Watches::new(Arc::clone(&node), Arc::clone(tails), Arc::clone(&services.drain), &options.config);
+        let drainers = Arc::new(Drainers { node, gateway: self.gateway.clone(), watches });
+        self.start_job("drainer", move || Arc::clone(&drainers).run());
     }
 
     /// Serves the client port, beginning with the connections in its backlog.

@@ -22,6 +22,7 @@ use crate::runtime::{SharedStats, TableStats};
 use crate::server::Authenticator;
 use crate::server::Drain;
 use crate::server::feed::{Tails, Watches};
+use crate::server::history::Closings;
 use crate::server::transaction::{Steps, Transactions};
 use crate::server::{Listings, Queries};
 use crate::shard::{PeerStates, ShardDispatcher};
@@ -73,10 +74,14 @@ impl Routes<'_> {
         self.lists().routes(&mut router);
         queries.routes(&mut router);
         transactions.routes(&mut router);
-        let watches =
-            Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
+        let new_watches =
+            || Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
+        // Closings have watches of their own, since those of the clients could use up the credits.
+        Closings::new(Arc::clone(&self.background), Arc::clone(&self.auth), new_watches()).routes(&mut router);
+        let watches = new_watches();
         self.status(&watches).routes(&mut router);
         crate::server::feed::routes(watches, &mut router);
+        crate::server::history::routes(&self.background, &mut router);
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);

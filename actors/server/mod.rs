@@ -7,6 +7,7 @@ mod drain;
 pub mod feed;
 mod gateway;
 mod handshake;
+pub mod history;
 mod key_call;
 mod list;
 mod peer_session;

@@ -255,7 +255,7 @@ impl PeerSession {
         }
         let age = self.services.check_age(sent);
         let mut failed = Vec::new();
-        for AcceptorItem { operation, address, stage, request } in items {
+        for AcceptorItem { operation, address, stage, request, knows_deletion } in items {
             // The replica checks whether it is an acceptor in this stage. It refuses a truncated bucket, and only its
             // promise tells whether the write is in doubt.
             let bucket = ring.bucket_of(address.bucket).or_else(|| ring.truncated(address.bucket));
@@ -263,6 +263,18 @@ impl PeerSession {
             match age.clone().and(target) {
                 Ok(_) if request.as_accept().is_some_and(|(record, _)| Reference::parse(record).is_some()) => {
                     failed.push((operation, ReplicaError::Unreachable));
+                }
+                // The sender would acknowledge a write that no read finds (HISTORY.md, rule 19).
+                Ok(target)
+                    if target.bucket.is_deleted()
+                        && knows_deletion.is_none()
+                        && !cartwheel::failpoints::is_planted(
+                            cartwheel::failpoints::PlantedBug::WriteADeletedBucket,
+                        ) =>
+                {
+                    let is_in_doubt = request.as_accept().is_some();
+                    let error = if is_in_doubt { ReplicaError::bucket_closed() } else { ReplicaError::UnknownBucket };
+                    failed.push((operation, error));
                 }
                 Ok(target) => {
                     let command = self.command(operation, &target, true, Action::Acceptor(stage, request));

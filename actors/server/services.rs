@@ -10,8 +10,8 @@ use cartwheel::auth::Authority;
 use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX};
-use cartwheel::message::client::{AskExtension, GetSnapshot, Transact};
+use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX, WATCH_BYTES_MAX};
+use cartwheel::message::client::{AskExtension, GetSnapshot, HistoryRead, Transact};
 use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message, decode_exact, encode_as};
@@ -135,6 +135,9 @@ impl Services {
                 let _page = match kind {
                     List::KIND | Scan::KIND | Query::KIND => {
                         Some(caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?)
+                    }
+                    HistoryRead::KIND => {
+                        Some(caller.account().reserve_read(WATCH_BYTES_MAX, envelope.wait / 2, || Ok(())).await?)
                     }
                     _ => None,
                 };

@@ -85,10 +85,10 @@ impl BucketMeter {
         self.sizes.read().get(&bucket.id).map_or((0, 0), |size| (size.keys, size.bytes))
     }
 
-    /// The usage of all buckets, those with a limit first.
+    /// The usage of all buckets, those with a limit first, and deleted ones last.
     pub fn usage(&self, ring: &Ring) -> Vec<BucketUsage> {
         let mut buckets: Vec<_> = ring.buckets().collect();
-        buckets.sort_by_key(|bucket| bucket.quota_bytes == 0 && bucket.rate_limit == 0);
+        buckets.sort_by_key(|bucket| (bucket.is_deleted(), bucket.quota_bytes == 0 && bucket.rate_limit == 0));
         buckets.into_iter().map(|bucket| self.usage_of(bucket)).collect()
     }
 
@@ -105,7 +105,8 @@ impl BucketMeter {
             over_quota: sum(|usage| usage.over_quota),
             keys,
             bytes,
-            quota_bytes: bucket.quota_bytes,
+            // Nobody could end an alert about the quota of a deleted bucket.
+            quota_bytes: if bucket.is_deleted() { 0 } else { bucket.quota_bytes },
         }
     }
 

@@ -25,6 +25,7 @@ fn the_code_in_extending_md_matches_the_examples() {
             "examples/tally/tests/simulated.rs",
             "examples/node/main.rs",
             "examples/aggregate/src/lib.rs",
+            "examples/outbox/src/lib.rs",
         ]
     );
     for Shown { file, code } in &shown {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 16] = [
+const WITHOUT_ROCKSDB: [&str; 17] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",
@@ -23,6 +23,7 @@ const WITHOUT_ROCKSDB: [&str; 16] = [
     "cartwheel-counter",
     "cartwheel-tally",
     "cartwheel-aggregate",
+    "cartwheel-outbox",
 ];
 /// The package that exists to see it: the check of the check.
 const WITH_ROCKSDB: &str = "cartwheel-storage";

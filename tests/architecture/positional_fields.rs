@@ -58,8 +58,8 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
             return false;
         }
         if attribute[end..].starts_with(")] // Only as the last field.") {
-            // No value follows the last field of an array, so none can move.
-            return attribute[end..].lines().nth(2) != Some("}");
+            // No value follows the last field of a struct or a variant, so none can move.
+            return !matches!(attribute[end..].lines().nth(2), Some("}" | "    },"));
         }
         let attribute = &attribute[..end];
         let mut words = attribute.split(|c: char| !c.is_alphanumeric() && c != '_');

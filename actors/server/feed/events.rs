@@ -30,6 +30,8 @@ pub struct Gets<'a> {
     /// The client's memory for the states that were read.
     pub held: &'a Reservation,
     pub deadline: Moment,
+    /// `Settled` or `Outbox`.
+    pub part: &'a Part,
 }
 
 pub enum States {
@@ -122,7 +124,7 @@ impl Gets<'_> {
             key: key.clone(),
             context: context.seal(self.secret, bucket.id, key),
             options: QuorumOptions::default(),
-            part: Some(Part::Settled),
+            part: Some(self.part.clone()),
         });
         ClientRequest {
             client,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::feed::{Cursor, Excerpts, LogPage, Scope, Skip};
 use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
-use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
+use cartwheel::message::client::{Event, EventKind, Part, RequestError, Watch, Watched};
 use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
 use cartwheel::node::NodeId;
 use cartwheel::version::ContextSecret;
@@ -44,6 +44,8 @@ struct Request<'a> {
     watch: &'a Watch,
     account: Arc<Account>,
     deadline: Instant,
+    /// What the events have of their keys.
+    part: Part,
 }
 
 /// The outcome of reading one member's log.
@@ -78,13 +80,22 @@ impl Watches {
         let account = envelope.account.unwrap_or_default();
         // A decoded cursor is several times as long, and a request keeps two.
         let reserved = account.reserve_watch(&watch.bucket, WATCH_LEN + 8 * envelope.len.unwrap_or(0));
-        let request = Request { watches: &self, watch: &watch, account, deadline: Instant::now() + envelope.wait };
+        let deadline = Instant::now() + envelope.wait;
+        let request = Request { watches: &self, watch: &watch, account, deadline, part: Part::Settled };
         let outcome = match reserved {
             Ok(_reserved) => request.reply(envelope.wait).await,
             Err(error) => Err(error),
         };
         self.outcomes.lock().count(&outcome);
         outcome
+    }
+
+    /// A page for the drainer of a history, in which the value of each key is its outbox.
+    pub(crate) async fn outboxes(&self, watch: &Watch, timeout: Duration) -> Result<Watched, RequestError> {
+        let deadline = Instant::now() + timeout;
+        let request = Request { watches: self, watch, account: Arc::default(), deadline, part: Part::Outbox };
+        let reply = tokio::time::timeout(timeout, request.reply(timeout)).await;
+        reply.unwrap_or_else(|_| Err(RequestError::no_reply_within(timeout)))
     }
 }
 
@@ -112,7 +123,8 @@ impl Request<'_> {
             let before = cursor.clone();
             let (events, awaited) = self.page(&waiter, &mut cursor).await?;
             let is_caught_up = cursor.is_caught_up;
-            let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
+            let has_unread_keys = cursor.has_unread_keys().then_some(true);
+            let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up, has_unread_keys };
             let reply_by = if is_caught_up { heartbeat } else { last_page };
             let has_just_caught_up = is_caught_up && !was_caught_up;
             if !events.is_empty() || has_just_caught_up || Instant::now() >= reply_by {
@@ -279,7 +291,7 @@ impl Request<'_> {
             let mut page = excerpts.page(cursor, limit, may_wait);
             let deadline = node.now().after(self.step_timeout());
             let held = self.account.hold(0);
-            let gets = Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline };
+            let gets = Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline, part: &self.part };
             match gets.states(&page.changed).await? {
                 States::Unreplicated(sources) => excerpts.by_member.retain(|member, _| !sources.contains(member)),
                 States::Read(states) => {
@@ -291,6 +303,10 @@ impl Request<'_> {
                     }
                     let is_initial_scan = cursor.is_reading_all();
                     *cursor = page.cursor;
+                    if is_initial_scan && self.part == Part::Outbox {
+                        // The outboxes of busy keys would fill during a long scan.
+                        cursor.pause_scan();
+                    }
                     let mut events: Vec<_> =
                         page.changed.into_iter().zip(states).map(|(key, state)| key.into_event(state)).collect();
                     if is_initial_scan {

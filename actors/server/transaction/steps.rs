@@ -1,11 +1,14 @@
 //! Sends the steps of transactions to their registers, and retries those that fail.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use cartwheel::cdc::{CONTROL_KEY, Control};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::counters::TransactionCounters;
-use cartwheel::message::client::{ClientReply, ErrorKind, Operation, Put, QuorumOptions, RequestError};
+use cartwheel::message::client::{ClientReply, ErrorKind, Get, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::transaction::{AddressedStep, Step, StepReply};
 use cartwheel::message::{Message, decode, encode};
 use cartwheel::retries::{Attempt, Idempotency, RetryOverride, RetryPolicy, RetryRule};
@@ -100,52 +103,72 @@ impl Steps {
             Ok(ring) => ring,
             Err(error) => return vec![Err(error); steps.len()],
         };
-        let mut requests = Vec::new();
-        for (key, step) in &steps {
-            let Some(bucket) = ring.bucket_of(key.bucket) else {
-                continue;
-            };
-            if !matches!(step, Step::Prepare(_)) {
-                held = None;
+        let (mut requests, mut replies) = (Vec::new(), Vec::with_capacity(steps.len()));
+        for key_step in &steps {
+            match request_of(&ring, key_step) {
+                ControlFlow::Continue(request) => {
+                    if !matches!(key_step.1, Step::Prepare(_)) {
+                        held = None;
+                    }
+                    requests.push(request);
+                    replies.push(None);
+                }
+                ControlFlow::Break(reply) => replies.push(Some(reply)),
             }
-            requests.push(KeyRequest::Put(Put {
-                bucket: bucket.name.clone(),
-                key: key.key.clone(),
-                operation: Operation::TransactionStep(encode(&AddressedStep { bucket: bucket.id, step: step.clone() })),
-                request: RequestId::new(0),
-                options: QuorumOptions::default(),
-                issued: None,
-                expiry: None,
-            }));
         }
         let mut outcomes = self.shards.ask_all(requests, deadline, held).await.into_iter();
-        let mut replies = Vec::with_capacity(steps.len());
-        for (key, step) in steps {
-            replies.push(if ring.bucket_of(key.bucket).is_some() {
-                outcomes.next().unwrap_or_else(|| Err(RequestError::overloaded())).and_then(step_reply)
-            } else if ring.is_deleted(key.bucket) {
-                reply_of_deleted_bucket(step)
-            } else {
-                // The bucket may be so new that no majority has saved it.
-                Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket.0) })
-            });
-        }
-        replies
+        let mut next_reply =
+            |step| step_reply(step, outcomes.next().unwrap_or_else(|| Err(RequestError::overloaded()))?);
+        steps.into_iter().zip(replies).map(|((_, step), reply)| reply.unwrap_or_else(|| next_reply(step))).collect()
     }
+}
+
+/// The request for a step, or its reply if it needs none.
+fn request_of(ring: &Ring, (key, step): &KeyStep) -> ControlFlow<Result<StepReply, RequestError>, KeyRequest> {
+    let bucket = match ring.bucket_of(key.bucket) {
+        // A bucket that is kept after its deletion still has its intents resolved.
+        Some(bucket) if !bucket.is_deleted() || !step.precedes_the_decision() => bucket,
+        // The bucket may be so new that no majority has saved it.
+        None if !ring.is_deleted(key.bucket) => {
+            return ControlFlow::Break(Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket.0) }));
+        }
+        _ => return ControlFlow::Break(reply_of_deleted_bucket(step)),
+    };
+    let options = QuorumOptions::default();
+    ControlFlow::Continue(match step {
+        // A history that this node has not heard of has not begun.
+        Step::GetFloor if !bucket.has_history() => return ControlFlow::Break(Ok(StepReply::Floor(0))),
+        Step::GetFloor => {
+            let bucket = bucket.history_name();
+            KeyRequest::Get(Get { bucket, key: CONTROL_KEY, context: Bytes::new(), options, part: None })
+        }
+        _ => KeyRequest::Put(Put {
+            bucket: bucket.name.clone(),
+            key: key.key.clone(),
+            operation: Operation::TransactionStep(encode(&AddressedStep { bucket: bucket.id, step: step.clone() })),
+            request: RequestId::new(0),
+            options,
+            issued: None,
+            expiry: None,
+        }),
+    })
 }
 
 /// The intents and transaction records of a truncated or deleted bucket are gone with it.
 fn reply_of_deleted_bucket(step: &Step) -> Result<StepReply, RequestError> {
     match step {
-        Step::Prepare(_) | Step::Reserve(_) | Step::TryReserve(_) => {
+        Step::Prepare(_) | Step::Reserve(_) | Step::TryReserve(_) | Step::GetFloor => {
             Err(RequestError::TransactionAborted { cause: "a bucket was truncated or deleted".to_owned() })
         }
-        Step::Resolve { .. } => Ok(StepReply::Resolved),
+        Step::Resolve { .. } | Step::Trim { .. } => Ok(StepReply::Resolved),
         Step::Record(..) => Ok(StepReply::Record(None, 0)),
     }
 }
 
-fn step_reply(reply: ClientReply) -> Result<StepReply, RequestError> {
+fn step_reply(step: &Step, reply: ClientReply) -> Result<StepReply, RequestError> {
+    if *step == Step::GetFloor {
+        return Ok(StepReply::Floor(Control::of(&reply.into_got().map_err(RequestError::bad_reply)?)?.floor_ms));
+    }
     let done = reply.into_put().map_err(RequestError::bad_reply)?;
     decode(Put::KIND, &done.replies.unwrap_or_default()).map_err(RequestError::bad_reply)
 }
