@@ -14,6 +14,7 @@ use crate::counter::Counter;
 use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
+use crate::history::History;
 use crate::list::List;
 use crate::map::Map;
 use crate::put::Put;
@@ -50,6 +51,11 @@ impl Bucket {
     /// Watches the bucket, which must have a change feed.
     pub fn watch(&self) -> Watch {
         Watch::new(self.target())
+    }
+
+    /// Reads the bucket's history, from its oldest change on.
+    pub fn history(&self) -> History {
+        History::new(self.target())
     }
 
     pub(crate) fn target(&self) -> Target {

@@ -92,6 +92,7 @@ impl Client {
     }
 
     /// Deletes a bucket with all its keys. A majority of the members must be up. The bucket `default` can't be deleted.
+    /// The nodes keep a bucket with a history for its retention, as `@deleted.NAME.ID`; deleting that name purges it.
     pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
     }

@@ -114,7 +114,7 @@ pub struct UrlError(pub(crate) String);
 
 impl Error {
     /// Whether a later request may succeed without any change by the caller.
-    pub(crate) fn is_transient(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(self.kind(), ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown)
             || matches!(self.refusal(), Some(RequestError::WrongStamp { .. }))
     }

@@ -86,6 +86,7 @@ mod follow;
 mod get;
 mod health;
 mod hedging;
+mod history;
 mod key_call;
 mod list;
 mod lock;
@@ -122,6 +123,7 @@ pub use counter::{Counter, Increment, Incremented};
 pub use delete::Delete;
 pub use error::{Error, UrlError};
 pub use get::Get;
+pub use history::{Change, History, HistoryBatch};
 pub use list::{List, Page};
 pub use lock::{Acquire, Lock, LockHolder};
 pub use map::{Fields, Map, MapUpdate, MapUpdated};
@@ -156,6 +158,7 @@ pub use cartwheel_wire::message::client::{
     ALL_BUCKETS, BucketSize, BucketUpdate, Condition, DatabaseEdit, EventKind, Expiry, Grant, ItemFailure, ItemResult,
     Password, Role, UserDescription, UserEdit,
 };
+pub use cartwheel_wire::message::client::{ChangeCause, LaggingHistory};
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,
     PlanWarning, PlannedLayout, RebuildStatus, Sibling, StagedChange,

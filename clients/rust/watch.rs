@@ -13,7 +13,7 @@ use crate::shared::Target;
 
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_MAX: Duration = Duration::from_secs(50);
-const OUTAGE_MAX: Duration = Duration::from_secs(60);
+pub(crate) const OUTAGE_MAX: Duration = Duration::from_secs(60);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A watch of a bucket with a change feed, from [`Bucket::watch`](crate::Bucket::watch). It reads all keys, and then
@@ -47,6 +47,8 @@ pub struct Changes {
     pub cursor: Bytes,
     /// Whether the watch has no backlog.
     pub is_caught_up: bool,
+    /// Whether the watch has yet to read keys that existed at its start. A node before 1.2 always says false.
+    pub has_unread_keys: bool,
 }
 
 /// The latest state of a key.
@@ -123,7 +125,7 @@ impl Watch {
     /// After the refusal `StaleCursor`, discard what the events have built, and start over with an empty cursor.
     pub async fn next(&mut self) -> Result<Changes, Error> {
         let mut failing_since = None;
-        let Watched { events, cursor, is_caught_up } = loop {
+        let Watched { events, cursor, is_caught_up, has_unread_keys } = loop {
             let time = self.target.time(None).waiting(Duration::from_millis(self.message.wait_ms.into()));
             match self.target.exchange().ask(&self.message, time).await {
                 Err(error)
@@ -138,7 +140,7 @@ impl Watch {
         self.message.cursor = cursor.clone();
         let events =
             events.into_iter().map(|event| Event { key: event.key, kind: event.kind, object: event.state.into() });
-        Ok(Changes { events: events.collect(), cursor, is_caught_up })
+        Ok(Changes { events: events.collect(), cursor, is_caught_up, has_unread_keys: has_unread_keys == Some(true) })
     }
 
     /// Streams the batches of [`next`](Self::next). The stream ends only with an error.

@@ -11,6 +11,7 @@ from support import ROOT
 from cartwheel_client import AsyncClient, Error, ProtocolError, Refusal, Sibling
 from cartwheel_client._core import frames, handshake, layout, messages, refusals, scan
 from cartwheel_client._core.feed import Feed
+from cartwheel_client._core.history import History
 from cartwheel_client._core.operations import Operations
 from cartwheel_client._core.steps import Call, Failure, Frame, Steps
 from cartwheel_client.codec import BYTES
@@ -161,6 +162,25 @@ def test_watch(bucket: Operations[bytes]) -> None:
     options = {"cursor": batch.cursor, "prefix": "cart:", "share": (1, 4), "limit": 100}
     assert watch("resume a share of a prefix", "a heartbeat", **options).is_caught_up
     assert not watch("one key, from now", "a heartbeat", key="cart:1001", from_now=True).events
+
+
+def test_history(bucket: Operations[bytes]) -> None:
+    def read(request: str, **options: object) -> Any:
+        steps = History(bucket, options).next()
+        return converse(steps, "011_HistoryRead", request, "three changes")
+
+    bucket._name = "orders"
+    batch = read("from the oldest change")
+    assert [(one.cause, one.old.value(), one.new.value()) for one in batch.changes] == [
+        ("write", None, b"open"),
+        ("transaction", b"open", b"paid"),
+        ("expiry", b"paid", None),
+    ]
+    paid = batch.changes[1]
+    assert (paid.position, paid.time, paid.key) == ((3, 1), EXPIRY, b"order:7")
+    assert (paid.old.version, paid.new.version, batch.is_caught_up) == (5, 9, True)
+    read("after a cursor", cursor=batch.cursor, since="10m")
+    read("one key from a time", key="order:7", since=EXPIRY, limit=100)
 
 
 def test_batches(bucket: Operations[bytes]) -> None:

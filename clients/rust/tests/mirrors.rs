@@ -17,7 +17,7 @@ struct Feed {
 
 impl Feed {
     async fn answer(&mut self, events: Vec<Event>, is_caught_up: bool) {
-        let batch = Watched { events, cursor: Bytes::from_static(b"cursor"), is_caught_up };
+        let batch = Watched { events, cursor: Bytes::from_static(b"cursor"), is_caught_up, has_unread_keys: None };
         self.session.answer(&self.poll, &batch).await;
         self.poll = self.session.next().await;
     }

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from ._base import BaseClient
 from ._core import buckets, transaction_item, update
 from ._core.feed import Feed
+from ._core.history import History
 from ._core.mirror import Mirror
 from ._core.operations import Operations
+from ._core.steps import Steps
 from ._core.transaction_item import Item
 from ._core.transactions import Action
 from ._io.asynchronous import Transport
@@ -22,6 +24,7 @@ from .options import (
     DeleteOptions,
     Duration,
     ExpiringOptions,
+    HistoryOptions,
     MirrorOptions,
     PutOptions,
     ReadOptions,
@@ -31,7 +34,17 @@ from .options import (
     WatchOptions,
     WriteOptions,
 )
-from .values import Changes, Deleted, ItemResult, Key, Object, PutItem, Updated, Written
+from .values import (
+    Changes,
+    Deleted,
+    HistoryBatch,
+    ItemResult,
+    Key,
+    Object,
+    PutItem,
+    Updated,
+    Written,
+)
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -265,7 +278,14 @@ class AsyncBucket(AsyncDataTypes[T]):
         The watch resumes by itself at any node, and reports each change at least once.
         After `StaleCursor`, discard what the events have built, and watch again without a cursor.
         """
-        return _Watch(self._transport, Feed(self._operations, options))
+        return _Batches(self._transport, Feed(self._operations, options).next)
+
+    def history(self, **options: Unpack[HistoryOptions]) -> AsyncIterator[HistoryBatch[T]]:
+        """Yields batches for ever: every change once, and the changes of each key in order.
+
+        The reader resumes by itself at any node. Raises `NotInHistory` rather than skip changes.
+        """
+        return _Batches(self._transport, History(self._operations, options).next)
 
     def mirror(
         self, *, resolve: Callable[[list[T]], T] | None = None, **options: Unpack[MirrorOptions]
@@ -279,11 +299,11 @@ class AsyncBucket(AsyncDataTypes[T]):
         return in_task(self._transport, Mirror(self._operations, resolve, options))
 
 
-class _Watch(AsyncIterator[Changes[T]]):
+class _Batches(AsyncIterator[T]):
     """An iterator that goes on after an error or a cancellation, unlike a generator."""
 
-    def __init__(self, transport: Transport, feed: Feed[T]) -> None:
-        self._run, self._feed = transport.run, feed
+    def __init__(self, transport: Transport, read: Callable[[], Steps[T]]) -> None:
+        self._run, self._read = transport.run, read
 
-    async def __anext__(self) -> Changes[T]:
-        return await self._run(self._feed.next())
+    async def __anext__(self) -> T:
+        return await self._run(self._read())

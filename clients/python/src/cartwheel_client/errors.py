@@ -129,6 +129,10 @@ class StaleCursor(InvalidRequest):
     """The watch would miss changes: discard your copy, and watch again without a cursor."""
 
 
+class NotInHistory(InvalidRequest):
+    """The bucket has no history, or a read from this cursor or time would miss changes."""
+
+
 class RequestTooLong(InvalidRequest):
     """The request is over the frame limit of the nodes, and was not sent."""
 

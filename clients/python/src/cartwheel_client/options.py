@@ -139,6 +139,24 @@ class WatchOptions(TypedDict, total=False):
     """How long the watch retries while no node can serve it: a minute by default."""
 
 
+class HistoryOptions(TypedDict, total=False):
+    """Options of `history`."""
+
+    since: datetime | Duration | None
+    """Leave out the changes before a time with a time zone, or before an age such as "10m".
+
+    An age is measured by this machine's clock, and is ignored beside a cursor.
+    """
+    key: str | bytes | None
+    """Leave out the changes of all other keys. The nodes still read them, so add `since`."""
+    cursor: bytes
+    """Resume after the batch with this cursor. An empty cursor starts over."""
+    limit: int
+    """The most changes of a batch, up to 1000."""
+    outage_max: Duration
+    """How long the reader retries while no node can serve it: a minute by default."""
+
+
 class MirrorOptions(TypedDict, total=False):
     """Options of `mirror`, with the meanings of `WatchOptions`."""
 
@@ -186,6 +204,8 @@ class BucketOptions(TypedDict, total=False):
     """Keep a change feed, for `watch`."""
     feed_retention: Duration
     """How long a cursor stays valid: a day by default. This option turns the feed on."""
+    history: Duration
+    """How long a linearizable bucket keeps every change, or "off". A history turns the feed on."""
     quota_bytes: int
     """The size of one copy above which growth raises `QuotaExceeded`; 0 for no quota."""
     rate_limit: int

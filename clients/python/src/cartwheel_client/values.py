@@ -16,6 +16,9 @@ Key: TypeAlias = str | bytes
 EventKind: TypeAlias = Literal["put", "delete", "expire"]
 """Whether a key has a value, and if not, why. An expiry may also be reported as a delete."""
 
+ChangeCause: TypeAlias = Literal["write", "transaction", "expiry"]
+"""What has changed a key: a write of this key alone, a transaction, or the key's expiry."""
+
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
@@ -105,11 +108,11 @@ class Object(Generic[T]):
 
 def _sibling(value: T, attributes: Any, expires_ms: int | None = None) -> Sibling[T]:
     content_type, metadata = attributes or ("", ())
-    expires_at = None if expires_ms is None else _time(expires_ms)
+    expires_at = None if expires_ms is None else time_of(expires_ms)
     return Sibling(value, content_type, [(name, text) for name, text in metadata], expires_at)
 
 
-def _time(ms: int) -> datetime:
+def time_of(ms: int) -> datetime:
     try:
         return UNIX_EPOCH + timedelta(milliseconds=ms)
     except OverflowError:
@@ -246,6 +249,42 @@ class Changes(Generic[T]):
     """Store the cursor once the events are handled, also from a heartbeat: a cursor ages."""
     is_caught_up: bool
     """Whether the watch has no backlog."""
+
+
+@dataclass(frozen=True)
+class KeyChange(Generic[T]):
+    """One change of one key in a history."""
+
+    position: tuple[int, int]
+    """Rises from change to change within a history."""
+    time: datetime
+    """The cluster time of the change, in UTC. All changes of a transaction have the same time."""
+    key: bytes
+    cause: ChangeCause
+    _decode_old: Callable[[], Object[T]] = field(repr=False)
+    _decode_new: Callable[[], Object[T]] = field(repr=False)
+
+    @cached_property
+    def old(self) -> Object[T]:
+        """The key before the change, with its `version` but no context. May raise `BadValue`."""
+        return self._decode_old()
+
+    @cached_property
+    def new(self) -> Object[T]:
+        """Like `old`, after the change."""
+        return self._decode_new()
+
+
+@dataclass(frozen=True)
+class HistoryBatch(Generic[T]):
+    """One batch of a history, which may be empty."""
+
+    changes: list[KeyChange[T]]
+    """In the order of their positions."""
+    cursor: bytes
+    """Store the cursor once the changes are handled, also from an empty batch."""
+    is_caught_up: bool
+    """Whether this is the end of the history, which a change joins shortly after its write."""
 
 
 @dataclass(frozen=True)

@@ -23,9 +23,12 @@ _OPTIONAL_FIELDS: dict[str, Any] = {
     "redis_atomicity": "transaction",
     "keyspace": None,
     "partitioned": False,
+    "history_ms": 0,
 }
 # Buckets share the keyspaces with lower numbers.
 _OWN_KEYSPACE_MIN = 16
+# The retention of the change feed that the nodes give to a bucket with a history.
+_HISTORY_FEED = "1h"
 
 
 def create(exchange: Exchange, name: str, options: Mapping[str, Any]) -> Steps[None]:
@@ -91,6 +94,7 @@ def _settings(policy: dict[str, Any]) -> dict[str, object]:
     settings["type"] = settings.pop("value_type")
     settings["ttl"] = _duration(settings.pop("ttl_ms")) or "never"
     settings["feed_retention"] = _duration(settings.pop("feed_retention_ms"))
+    settings["history"] = _duration(settings.pop("history_ms")) or "off"
     return settings
 
 
@@ -110,6 +114,7 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         if "conflict" in given:
             raise ValueError("`linearizable` and `conflict` exclude each other")
         given["conflict"] = "linearizable"
+    given |= _history(given.pop("history", "off"), given)
     retention_ms = _retention_ms(given.pop("feed", None), given.pop("feed_retention", None))
     if given.get("keyspace") == "own":
         given["keyspace"] = 0
@@ -138,6 +143,17 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         "stamp_on_arrival": False,
         "feed_retention_ms": retention_ms,
     } | given
+
+
+def _history(history: object, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The settings that a history adds; none without a history, which older nodes don't know."""
+    if history == "off":
+        return {}
+    if given.get("feed") is False:
+        raise ValueError("`feed=False` and `history` exclude each other")
+    settings = {"history_ms": max(round(durations.seconds("history", history) * 1000), 1)}
+    has_feed = given.get("feed") or given.get("feed_retention") is not None
+    return settings if has_feed else {**settings, "feed_retention": _HISTORY_FEED}
 
 
 def _retention_ms(feed: bool | None, retention: object) -> int:

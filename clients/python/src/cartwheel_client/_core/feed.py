@@ -3,6 +3,7 @@
 import functools
 import math
 import time
+from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ..errors import Unavailable
@@ -16,7 +17,7 @@ from .steps import Sleep, Steps
 T = TypeVar("T")
 
 _HEARTBEAT, _HEARTBEAT_MAX = 5.0, 50.0
-_OUTAGE_MAX = 60.0
+OUTAGE_MAX = 60.0
 RETRY_PAUSE = 0.25
 
 
@@ -31,21 +32,13 @@ class Feed(Generic[T]):
         self._fields = (_keys(options), bool(options.get("from_now")), options.get("limit", 0))
         heartbeat = durations.seconds("heartbeat", options.get("heartbeat", _HEARTBEAT))
         self.heartbeat = min(heartbeat, _HEARTBEAT_MAX)
-        self.outage_max = durations.seconds("outage_max", options.get("outage_max", _OUTAGE_MAX))
+        self.outage_max = durations.seconds("outage_max", options.get("outage_max", OUTAGE_MAX))
 
     def start_over(self) -> None:
         self._cursor = b""
 
     def next(self) -> Steps[Changes[T]]:
-        end = math.inf
-        while True:
-            try:
-                return (yield from self.poll(self.heartbeat))
-            except Unavailable:
-                end = min(end, time.monotonic() + self.outage_max)
-                if time.monotonic() >= end:
-                    raise
-            yield Sleep(RETRY_PAUSE)
+        return through_outage(lambda: self.poll(self.heartbeat), self.outage_max)
 
     def poll(self, wait: float, deadline: float = math.inf) -> Steps[Changes[T]]:
         steps = self._bucket.watch((self._cursor, *self._fields), wait, deadline)
@@ -53,6 +46,19 @@ class Feed(Generic[T]):
         decode = self._bucket.decoded
         events = [Event(key, kind, functools.partial(decode, got)) for key, kind, got in states]
         return Changes(events, self._cursor, is_caught_up)
+
+
+def through_outage(read: Callable[[], Steps[T]], outage_max: float) -> Steps[T]:
+    """Repeats a read while no node can serve it, for up to `outage_max` seconds."""
+    end = math.inf
+    while True:
+        try:
+            return (yield from read())
+        except Unavailable:
+            end = min(end, time.monotonic() + outage_max)
+            if time.monotonic() >= end:
+                raise
+        yield Sleep(RETRY_PAUSE)
 
 
 def _keys(options: Options) -> tuple[bytes, bool, tuple[int, int] | None]:

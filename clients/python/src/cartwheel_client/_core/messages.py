@@ -6,12 +6,12 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 import msgpack
 
 from ..errors import ProtocolError, Refusal
-from ..values import Deleted, EventKind, ItemResult, MapUpdated, Written
+from ..values import ChangeCause, Deleted, EventKind, ItemResult, MapUpdated, Written
 from .steps import Failure
 
 T = TypeVar("T")
 
-HELLO, ASK_EXTENSION = 1, 12
+HELLO, HISTORY_READ, ASK_EXTENSION = 1, 11, 12
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
 SCAN, WATCH, PING = 23, 24, 26
@@ -31,6 +31,19 @@ Watched: TypeAlias = tuple[list[tuple[bytes, EventKind, Got]], bytes, bool]
 
 Queried: TypeAlias = tuple[list[tuple[bytes, Got]], bytes, bool]
 """Keys with their values, and the cursor of the next page."""
+
+
+class Changed(NamedTuple):
+    position: tuple[int, int]
+    time_ms: int
+    key: bytes
+    cause: ChangeCause
+    old: Got
+    new: Got
+
+
+HistoryPage: TypeAlias = tuple[list[Changed], bytes, bool]
+"""Changes, their cursor, and whether the read has reached the end of the history."""
 
 
 class Page(NamedTuple):
@@ -122,6 +135,19 @@ def scanned(reply: Any) -> Page:
 def watched(reply: Any) -> Watched:
     events = [(expect(bytes, event[0]), event[1], got(event[2])) for event in reply[0]]
     return events, expect(bytes, reply[1]), expect(bool, reply[2])
+
+
+def history_page(reply: Any) -> HistoryPage:
+    return list(map(_changed, reply[0])), expect(bytes, reply[1]), expect(bool, reply[2])
+
+
+def _changed(change: Any) -> Changed:
+    def state(sibling: Any, version: Any) -> Got:
+        return stored([] if sibling is None else [sibling]), b"", False, expect(int, version)
+
+    position = expect(int, change[0][0]), expect(int, change[0][1])
+    old, new = state(change[4], change[5]), state(change[6], change[7])
+    return Changed(position, expect(int, change[1]), expect(bytes, change[2]), change[3], old, new)
 
 
 def queried(reply: Any) -> Queried:

@@ -17,6 +17,7 @@ _BY_NAME: dict[str, type[Error]] = {
     "Forbidden": errors.Forbidden,
     "NoFeed": errors.NoFeed,
     "NotAnInteger": errors.NotAnInteger,
+    "NotInHistory": errors.NotInHistory,
     "NotLinearizable": errors.NotLinearizable,
     "NotOrdered": errors.NotOrdered,
     "NotPartitioned": errors.NotPartitioned,
