@@ -17,6 +17,7 @@ use futures::stream::{self, FusedStream};
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
+use crate::change_copy::{Histories, PATIENCE};
 use crate::manifest::{Format, Manifest, new_id, number_of};
 use crate::meter::{Meter, Totals};
 use crate::nodes::{Nodes, Target};
@@ -50,13 +51,57 @@ pub async fn create(
     options: &BackupOptions,
 ) -> Result<(Manifest, Totals), BackupError> {
     let nodes = Nodes::connect(target).await?;
+    let mut manifest = first_checkpoint(&nodes, repository, options).await?;
+    let activity = TransactionActivity::survey(target.client).await;
+    let histories = Histories { client: target.client, patience: PATIENCE.min(options.prepare_timeout) };
+    // The repair then gives every owner the trims of all segments before the first of this file.
+    let first_changes = histories.begin(repository, &manifest).await;
+    if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
+        prepare(&nodes, &*repository.host, options.prepare_timeout).await?;
+    }
+    // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
+    repository.save(&mut manifest, 0).await?;
+    let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
+    let has_transactions = follow_deletions(&nodes, repository, &mut manifest).await?;
+    if let Some(file) = first_changes {
+        manifest.instant = histories.finish(repository, &manifest, file).await?;
+    }
+    if manifest.instant.is_some() && !manifest.fuzzy_buckets().any(Bucket::is_linearizable) {
+        manifest.may_split_transactions = false;
+    } else if has_transactions && manifest.buckets.iter().any(Bucket::is_linearizable) {
+        manifest.may_split_transactions |=
+            !TransactionActivity::survey(target.client).await.has_rested_since(&activity);
+    }
+    manifest.instant_note().iter().chain(&manifest.transaction_warning()).for_each(|note| repository.note(note));
+    // A complete backup without a bucket that was asked for would let `prune` delete the backups that have it.
+    select(&mut manifest.buckets, &options.selection)?;
+    repository.check_files(&manifest).await?;
+    manifest.is_finished = true;
+    repository.save(&mut manifest, checkpoints + 1).await?;
+    if !manifest.is_best_effort
+        && options.selection.is_empty()
+        && let Err(error) = target.client.ask(&BackupEnd {}).await
+    {
+        repository.note(&format!(
+            "the backup is complete, but the cluster's metric of the last backup is not updated: {error}"
+        ));
+    }
+    Ok((manifest, totals))
+}
+
+/// The manifest of a backup that begins now, with the slices of its base.
+async fn first_checkpoint(
+    nodes: &Nodes,
+    repository: &Repository,
+    options: &BackupOptions,
+) -> Result<Manifest, BackupError> {
     let mut metadata = nodes.metadata().await?;
     if let Some(backup) = metadata.restoring {
         return Err(BackupError::Restoring { backup });
     }
     let mut skipped = BTreeSet::from_iter(metadata.buckets.iter().map(|bucket| bucket.id).chain(metadata.deleted));
     select(&mut metadata.buckets, &options.selection)?;
-    let covered = check_coverage(&nodes, &metadata.buckets);
+    let covered = check_coverage(nodes, &metadata.buckets);
     let is_best_effort = covered.is_err();
     if !options.is_best_effort {
         covered?;
@@ -86,43 +131,18 @@ pub async fn create(
         buckets: metadata.buckets,
         users: metadata.users,
         slices: Vec::new(),
+        instant: None,
     };
     if let Some(base) = base.filter(|_| !options.is_full) {
         inherit(&mut manifest, base);
     }
-    let activity = TransactionActivity::survey(target.client).await;
-    if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
-        prepare(&nodes, host, options.prepare_timeout).await?;
-    }
-    // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
-    repository.save(&mut manifest, 0).await?;
-    let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
-    let has_transactions = follow_deletions(&nodes, repository, &mut manifest).await?;
-    if has_transactions && manifest.buckets.iter().any(Bucket::is_linearizable) {
-        manifest.may_split_transactions |=
-            !TransactionActivity::survey(target.client).await.has_rested_since(&activity);
-    }
-    if let Some(warning) = manifest.transaction_warning() {
-        repository.note(&warning);
-    }
-    // A complete backup without a bucket that was asked for would let `prune` delete the backups that have it.
-    select(&mut manifest.buckets, &options.selection)?;
-    repository.check_files(&manifest).await?;
-    manifest.is_finished = true;
-    repository.save(&mut manifest, checkpoints + 1).await?;
-    if !is_best_effort
-        && options.selection.is_empty()
-        && let Err(error) = target.client.ask(&BackupEnd {}).await
-    {
-        repository.note(&format!(
-            "the backup is complete, but the cluster's metric of the last backup is not updated: {error}"
-        ));
-    }
-    Ok((manifest, totals))
+    Ok(manifest)
 }
 
 /// Keeps the selected buckets (all if `selection` is empty), and the internal buckets that a selected table needs.
 fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(), BackupError> {
+    // Segments and outboxes that are copied at different times would have gaps, so a restored history begins anew.
+    buckets.retain(|bucket| !bucket.holds_history() && !bucket.is_deleted());
     if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
         return Err(BackupError::NoSuchBucket { bucket: name.clone() });
     }

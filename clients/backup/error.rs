@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use cartwheel::node::NodeId;
 
+use crate::item_value::time_of;
+
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(transparent)]
@@ -43,7 +45,11 @@ pub enum BackupError {
     )]
     BucketNotEmpty { bucket: String },
     #[error(
-        "the bucket {bucket:?} has another type or conflict rule than in the backup: restore under another name with --as"
+        "the bucket {bucket:?} has new keys since its deletion or truncation: restore under another name with --as"
+    )]
+    WrittenSince { bucket: String },
+    #[error(
+        "the bucket {bucket:?} has another type or conflict rule than the restored bucket: give a new name with --as"
     )]
     BucketDiffers { bucket: String },
     #[error(
@@ -102,6 +108,66 @@ pub enum BackupError {
     OtherSelection { location: String, selection: String },
     #[error("the layout has changed during the restore: continue with --resume when it is stable")]
     LayoutChanged,
+    #[error("{location} can't restore {}, but {ranges}", utc(*.time_ms))]
+    OutsideBackups { location: String, time_ms: u64, ranges: String },
+    #[error("the history of {bucket:?} can't restore {}, but {ranges}", utc(*.time_ms))]
+    OutsideHistory { bucket: String, time_ms: u64, ranges: String },
+    #[error(
+        "the cluster has no history of a bucket {bucket:?}: check the name with `cartwheel bucket list`, or name the location of a backup"
+    )]
+    NoHistory { bucket: String },
+    #[error("the cluster keeps no deleted or truncated bucket {bucket:?}: give the time to restore with --at")]
+    NotDeleted { bucket: String },
+    #[error(
+        "the history of {bucket:?} has not begun: it begins once every member has heard of it, and all keys were read. See `cartwheel health`"
+    )]
+    NotBegun { bucket: String },
+    #[error(
+        "the history of {bucket:?} has ended during the restore: delete the new bucket (truncate it, if it existed before), and restore it again"
+    )]
+    HistoryEnded { bucket: String },
+    #[error(
+        "{cause}, so {bucket:?} is not completely restored: fix that, delete the bucket (truncate it, if it existed before), and restore it again"
+    )]
+    Unread { bucket: String, cause: Box<cartwheel_client::Error> },
+    #[error(
+        "{cause}: the time in the name of each change file before it can be restored with --at, and --partial restores the backup without its changes"
+    )]
+    BrokenChain { cause: String },
+    #[error(
+        "no bucket has a history that has begun: wait if one is new, or turn one on with `cartwheel bucket update NAME --history 7d`"
+    )]
+    NothingToFollow,
+    #[error("the backup {backup} is not of one instant, so it can't be followed")]
+    NoInstant { backup: String },
+    #[error(
+        "the backup {backup} does not have the bucket {bucket:?} at one instant, for lack of a history: leave out --at"
+    )]
+    NotAtInstant { backup: String, bucket: String },
+}
+
+/// A time in milliseconds since 1970, as RFC 3339 writes it.
+fn utc(time_ms: u64) -> String {
+    // The format ends with the year 9999.
+    humantime::format_rfc3339_millis(time_of(time_ms.min(253_402_300_799_999))).to_string()
+}
+
+/// The end of a sentence that names ranges of times, of which those that overlap are joined.
+pub(crate) fn ranges_as_text(mut ranges: Vec<(u64, u64)>) -> String {
+    ranges.sort_unstable();
+    let mut joined: Vec<(u64, u64)> = Vec::new();
+    for (from, to) in ranges {
+        match joined.last_mut() {
+            Some((_, last)) if from <= *last => *last = to.max(*last),
+            _ => joined.push((from, to)),
+        }
+    }
+    let text =
+        |(from, to): &(u64, u64)| if from == to { utc(*from) } else { format!("{} to {}", utc(*from), utc(*to)) };
+    if joined.is_empty() {
+        return "no instant at all".to_owned();
+    }
+    format!("only {}", Vec::from_iter(joined.iter().map(text)).join(", and "))
 }
 
 impl From<cartwheel_client::Error> for BackupError {

@@ -4,13 +4,19 @@
 //!   backup:          nodes ─► prepare (hints, repair) ─► create ─► slice_reader ─► repository ─► Storage
 //!   restore:         repository ─► verify ─► restore ─► slice_writer ─► every owner of a new cluster
 //!   restore_bucket:  repository ─► verify ─► puts with new dots ─► a running cluster
+//!   follow:          histories ─► change_files ─► repository
+//!   restore_history: a bucket and its history ─► puts with new dots ─► the same cluster
 //! ```
 //!
 //! The crate prints nothing, and asks its [`Host`] for the date. `manifest`, `slice_index`, `leaves` and `coverage`
 //! decide without IO.
 
+mod bucket_writer;
+mod change_copy;
+mod change_files;
 mod create;
 mod error;
+mod follow;
 mod host;
 mod item_value;
 mod leaves;
@@ -22,6 +28,8 @@ mod prune;
 mod repository;
 mod restore;
 mod restore_bucket;
+mod restore_history;
+mod restore_point;
 mod restore_table;
 mod segment_buffer;
 mod slice_index;
@@ -33,13 +41,16 @@ mod verify;
 
 pub use create::{BackupOptions, create};
 pub use error::BackupError;
+pub use follow::Follower;
 pub use host::{Event, Files, Host, Storage};
 pub use item_value::{ItemValue, increments, ms_of, now_ms, time_of};
-pub use manifest::{Manifest, Summary};
+pub use manifest::{BackupInstant, Manifest, Summary};
 pub use meter::Totals;
 pub use nodes::Target;
 pub use prune::{PruneOptions, Pruned, delete, prune};
 pub use repository::Repository;
 pub use restore::{RestoreOptions, Restored, restore};
 pub use restore_bucket::{restore_bucket, values_of};
+pub use restore_history::{RestoredHistory, restore_history};
+pub use restore_point::{latest_instant, restore_point};
 pub use verify::{Gap, verify};

@@ -1,6 +1,6 @@
 //! The manifest of a backup: a line with the format and a checksum, and a line of JSON.
 
-use cartwheel::bucket::Bucket;
+use cartwheel::bucket::{Bucket, is_of_nodes};
 use cartwheel::key::BucketId;
 use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::client::ExportedUser;
@@ -10,6 +10,9 @@ use time::OffsetDateTime;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::slice_index::{Segment, SliceIndex};
+
+/// The most buckets that a note names.
+const NAMED_MAX: usize = 20;
 
 /// The format of a manifest, and of the segments that its backup writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +74,18 @@ pub struct Manifest {
     pub users: Vec<ExportedUser>,
     /// The slices, in order. A slice that is not listed is empty.
     pub slices: Vec<SliceIndex>,
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub instant: Option<BackupInstant>,
+}
+
+/// The one instant at which a backup has the buckets with a history. A restore redoes their changes up to that instant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupInstant {
+    /// In milliseconds since 1970.
+    pub time_ms: u64,
+    pub buckets: BTreeSet<BucketId>,
+    /// The checksum of a change file that has, with its predecessors, all changes up to the instant.
+    pub last_file: String,
 }
 
 /// A backup, as commands print it.
@@ -81,6 +96,12 @@ pub struct Summary {
     pub state: &'static str,
     #[serde(skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub may_split_transactions: bool,
+    /// The instant of the buckets with a history, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub instant_ms: Option<u64>,
+    /// The newest instant that can be restored, which `backup follow` advances.
+    #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub latest_ms: Option<u64>,
     pub buckets: usize,
     pub users: usize,
     pub files: usize,
@@ -93,10 +114,42 @@ impl Manifest {
     pub fn transaction_warning(&self) -> Option<String> {
         self.may_split_transactions.then(|| {
             format!(
-                "warning: the backup {} may hold only a part of some transactions, since it was not taken while all nodes were up and transactions paused",
+                "warning: the backup {} may hold only a part of some transactions, since it was not taken while all nodes were up and transactions paused, and not all linearizable buckets had a history",
                 self.id
             )
         })
+    }
+
+    /// Whether the backup has this bucket at its instant.
+    pub fn is_at_instant(&self, bucket: BucketId) -> bool {
+        self.instant.as_ref().is_some_and(|instant| instant.buckets.contains(&bucket))
+    }
+
+    /// The clients' buckets whose keys were copied at different times.
+    pub fn fuzzy_buckets(&self) -> impl Iterator<Item = &Bucket> {
+        self.buckets.iter().filter(|bucket| !is_of_nodes(&bucket.name) && !self.is_at_instant(bucket.id))
+    }
+
+    /// The note that names the buckets which are not at the backup's instant, if it has both kinds.
+    pub fn instant_note(&self) -> Option<String> {
+        let names = Vec::from_iter(self.fuzzy_buckets().map(|bucket| bucket.name.as_str()));
+        let (named, others) = names.split_at(names.len().min(NAMED_MAX));
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        (self.instant.is_some() && !names.is_empty()).then(|| {
+            format!(
+                "not at one instant, for lack of a history: {}{more}. Each of their keys is as the backup {} has found it",
+                named.join(", "),
+                self.id
+            )
+        })
+    }
+
+    /// What names a restore in the cluster metadata, so that it is resumed only to the same instant.
+    pub fn restore_id(&self) -> String {
+        match &self.instant {
+            Some(instant) => format!("{}.{}", self.id, instant.time_ms),
+            None => self.id.clone(),
+        }
     }
 
     pub fn segments(&self) -> impl Iterator<Item = (&SliceIndex, &Segment)> {
@@ -143,6 +196,8 @@ impl Manifest {
                 (true, false) => "complete",
             },
             may_split_transactions: self.may_split_transactions,
+            instant_ms: self.instant.as_ref().map(|instant| instant.time_ms),
+            latest_ms: None,
             buckets: self.buckets.len(),
             users: self.users.len(),
             files: self.segments().count(),
@@ -232,6 +287,7 @@ mod tests {
             buckets: vec![Bucket::default_bucket(3)],
             users: Vec::new(),
             slices: Vec::new(),
+            instant: None,
         };
         let bytes = manifest.encode().unwrap();
         assert_eq!(Manifest::decode(&bytes), Ok(manifest));

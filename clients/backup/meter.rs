@@ -22,6 +22,8 @@ pub struct Totals {
     pub expired_values: u64,
     /// The writes that the restore of a bucket has left out, since the backup has no commit of their transactions.
     pub discarded_intents: u64,
+    /// The keys that the restore of a bucket has replaced or deleted by its history.
+    pub corrected_keys: u64,
     /// The bytes of the segments that a backup shares with earlier backups.
     pub reused_bytes: u64,
 }
@@ -33,6 +35,7 @@ impl AddAssign for Totals {
         self.skipped_records += other.skipped_records;
         self.expired_values += other.expired_values;
         self.discarded_intents += other.discarded_intents;
+        self.corrected_keys += other.corrected_keys;
         self.reused_bytes += other.reused_bytes;
     }
 }

@@ -3,6 +3,7 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
+use crate::change_files;
 use crate::error::BackupError;
 use crate::host::Files;
 use crate::manifest::Manifest;
@@ -119,17 +120,20 @@ pub async fn delete(repository: &Repository, id: &str) -> Result<Pruned, BackupE
 }
 
 impl Sweep {
-    /// Starts with all segments as garbage. Call it before listing the backups: a backup saves a checkpoint before its
+    /// Starts with all segments and change files as garbage. Call it before listing the backups: a backup saves a checkpoint before its
     /// first segment, so the writer of every segment found here is then in that list.
     async fn begin(repository: &Repository) -> Result<Self, BackupError> {
         let mut garbage = repository.segment_files().await?;
         garbage.retain(|file, _| writer_of(file).is_some());
+        let changes = repository.list("changes").await?;
+        garbage.extend(changes.into_iter().filter(|(file, _)| change_files::backup_of(file).is_some()));
         Ok(Self { pruned: Pruned::default(), manifests: Vec::new(), garbage })
     }
 
     /// Spares a backup's segments. A finished backup loses its checkpoints; an unfinished one keeps all that it wrote.
     fn keep(&mut self, Listed { id, mut files }: Listed, manifest: &Manifest) {
         manifest.segments().for_each(|(_, segment)| _ = self.garbage.remove(&segment.file));
+        self.garbage.retain(|file, _| change_files::backup_of(file) != Some(&id));
         if manifest.is_finished {
             files.retain(|file| file.ends_with(".checkpoint"));
             self.manifests.extend(files);

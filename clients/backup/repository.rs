@@ -5,6 +5,7 @@
 //!   manifests/ID.NUMBER.checkpoint             the manifest of a backup so far
 //!   segments/ID/PARTITION-N-CHECKSUM.segment   written by the backup ID, and shared by later backups
 //!   damaged/ID/PARTITION-N-CHECKSUM.segment    marks a segment that has failed a verification
+//!   changes/ID/TIME-PREVIOUS-CHECKSUM.changes  the histories during and after the backup ID
 //! ```
 
 use std::cell::RefCell;
@@ -14,6 +15,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use cartwheel::bucket::is_plain_name;
+use cartwheel::history_buckets::DELETED_PREFIX;
 use cartwheel::store::SliceId;
 
 use crate::error::BackupError;
@@ -26,7 +28,7 @@ use crate::slice_index::{Contents, SEGMENT_LEN, Segment};
 const ENCRYPTED: &[u8] = b"age-encryption.org/";
 
 /// zstd's default, which compresses JSON at about 200 MB/s on one core.
-const ZSTD_LEVEL: i32 = 3;
+pub(crate) const ZSTD_LEVEL: i32 = 3;
 
 pub struct Repository {
     /// The location as the operator has written it.
@@ -62,6 +64,12 @@ impl Repository {
         Ok(backups.into_iter().rev().map(|((_, id), files)| Listed { id, files }).collect())
     }
 
+    /// The id of the newest finished backup, without a read of any file.
+    pub(crate) async fn newest_finished(&self) -> Result<Option<String>, BackupError> {
+        let is_finished = |backup: &Listed| backup.files.iter().any(|file| file.ends_with(".manifest"));
+        Ok(self.backups().await?.into_iter().find(is_finished).map(|backup| backup.id))
+    }
+
     /// The backup with this id, or the only one with this number.
     pub async fn find(&self, id: &str) -> Result<Listed, BackupError> {
         let mut backups = self.backups().await?;
@@ -88,7 +96,9 @@ impl Repository {
         if let Some(found) = Manifest::other_format(&bytes) {
             return Err(BackupError::OtherFormat { backup: id.clone(), found, supported: Format::Compressed.name() });
         }
-        let manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
+        let mut manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
+        // A program before 1.2 takes these for ordinary buckets, and does not know the field that marks a deleted one.
+        manifest.buckets.retain(|bucket| !bucket.holds_history() && !bucket.name.starts_with(DELETED_PREFIX));
         if manifest.id != *id {
             return Err(self.damaged(file, format!("it belongs to the backup {}", manifest.id)));
         }
@@ -168,6 +178,7 @@ impl Repository {
 
     /// Checks that every segment of a backup exists, and has the size that the manifest records.
     pub(crate) async fn check_files(&self, manifest: &Manifest) -> Result<(), BackupError> {
+        crate::change_files::chain(self, manifest).await?;
         let files = self.segment_files().await?;
         manifest.segments().try_for_each(|(_, Segment { file, bytes, .. })| match files.get(file) {
             None => Err(BackupError::Missing { file: self.path(file) }),
@@ -229,7 +240,7 @@ impl Repository {
         BackupError::Damaged { file: self.path(file), cause: cause.to_string() }
     }
 
-    async fn read(&self, file: &str) -> Result<Bytes, BackupError> {
+    pub(crate) async fn read(&self, file: &str) -> Result<Bytes, BackupError> {
         self.storage.read(file).await.map_err(|cause| match cause.kind() {
             ErrorKind::NotFound => BackupError::Missing { file: self.path(file) },
             ErrorKind::InvalidData => self.damaged(file, cause),
@@ -237,21 +248,21 @@ impl Repository {
         })
     }
 
-    async fn write(&self, file: &str, bytes: Bytes) -> Result<u64, BackupError> {
+    pub(crate) async fn write(&self, file: &str, bytes: Bytes) -> Result<u64, BackupError> {
         let written = self.storage.write(file, bytes).await;
         written.map_err(|cause| self.failed("write", file, cause))
     }
 
-    async fn list(&self, folder: &str) -> Result<Files, BackupError> {
+    pub(crate) async fn list(&self, folder: &str) -> Result<Files, BackupError> {
         let files = self.storage.list(folder).await;
         files.map_err(|cause| self.failed("list", folder, cause))
     }
 
-    fn failed(&self, action: &'static str, file: &str, cause: io::Error) -> BackupError {
+    pub(crate) fn failed(&self, action: &'static str, file: &str, cause: io::Error) -> BackupError {
         BackupError::File { action, file: self.path(file), cause: cause.to_string() }
     }
 
-    fn path(&self, file: &str) -> String {
+    pub(crate) fn path(&self, file: &str) -> String {
         format!("{}/{file}", self.name)
     }
 }

@@ -81,10 +81,14 @@ pub async fn restore(
     if target.client.cluster().await?.view.epoch != nodes.ring.epoch {
         return Err(BackupError::LayoutChanged);
     }
-    let totals = written?;
-    target.client.ask(&RestoreEnd { backup: manifest.id }).await?;
+    let mut totals = written?;
+    if !options.resumes {
+        // These were the records of keys that a change has replaced.
+        totals.skipped_records = 0;
+    }
+    target.client.ask(&RestoreEnd { backup: manifest.restore_id() }).await?;
     for bucket in &manifest.buckets {
-        note_time_to_live(repository, &bucket.name, bucket);
+        note_time_to_live(&*repository.host, &bucket.name, bucket);
     }
     let describe = |ExportedUser { name, password, grants, access_keys }| UserDescription {
         name,
@@ -127,7 +131,7 @@ async fn checked_nodes(
     }
     let metadata = nodes.metadata().await?;
     match metadata.restoring {
-        Some(backup) if backup == manifest.id && options.resumes => {}
+        Some(backup) if backup == manifest.restore_id() && options.resumes => {}
         Some(backup) => return Err(BackupError::Restoring { backup }),
         None => check_empty(&nodes, &metadata.buckets).await?,
     }
@@ -148,7 +152,7 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupErro
 /// Creates the buckets and users, and waits until every node knows of the restore.
 async fn begin(target: &Target<'_>, nodes: &Nodes, manifest: &Manifest) -> Result<(), BackupError> {
     let begin = RestoreBegin {
-        backup: manifest.id.clone(),
+        backup: manifest.restore_id(),
         buckets: manifest.buckets.clone(),
         users: manifest.users.clone(),
         omitted: manifest.omitted.clone(),
@@ -176,7 +180,17 @@ async fn write_segments(
     now: WallTime,
 ) -> Result<Totals, BackupError> {
     let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), rate);
-    let writer = SliceWriter { nodes, repository, manifest, meter, now, expected: RefCell::default() };
+    let writer = SliceWriter {
+        nodes,
+        repository,
+        manifest,
+        meter,
+        now,
+        expected: RefCell::default(),
+        redone: RefCell::default(),
+    };
+    // An owner keeps the first record that it gets for a key, so the changes come first, and the newest of them first.
+    let mut totals = writer.write_changes().await?;
     let slices = stream::iter(&manifest.slices).then(|index| SliceRecords::open(repository, manifest, index));
     let segments = slices.map_ok(|slice| {
         let (count, slice) = (slice.index.segments.len(), Rc::new(slice));
@@ -184,7 +198,6 @@ async fn write_segments(
     });
     let write = async |(slice, position): (Rc<SliceRecords<'_>>, usize)| writer.write(&slice, position).await;
     let mut writes = pin!(segments.try_flatten().map_ok(write).try_buffer_unordered(SEGMENTS_AT_ONCE));
-    let mut totals = Totals::default();
     while let Some(own) = writes.try_next().await? {
         totals += own;
         writer.meter.step();

@@ -8,7 +8,7 @@ use cartwheel::table::{Index, TableSchema};
 use cartwheel_client::Client;
 
 use crate::error::BackupError;
-use crate::repository::Repository;
+use crate::host::{Event, Host};
 
 /// The most tries of a change that the table's indexer keeps overtaking.
 const TRIES: u32 = 8;
@@ -21,7 +21,7 @@ pub fn while_loading(mut policy: Bucket) -> Bucket {
         schema.indexes.retain(|index| !index.is_global);
         schema.prepare_restored();
     }
-    policy
+    policy.with_history_for_stream()
 }
 
 /// What becomes of the indexes of the backup's table. An interrupted restore adds them when it is run again.
@@ -71,11 +71,11 @@ pub async fn prepare(client: &Client, name: &str, indexes: Indexes<'_>) -> Resul
 }
 
 /// Tells the operator that the table `name` no longer has the time to live of this policy.
-pub fn note_time_to_live(repository: &Repository, name: &str, policy: &Bucket) {
+pub fn note_time_to_live(host: &dyn Host, name: &str, policy: &Bucket) {
     if let Some(ttl) = policy.table.as_ref().and_then(|schema| schema.ttl.as_ref()) {
-        repository.note(&format!(
+        host.report(Event::Note(&format!(
             "the time to live of the table {name} is off, so that no restored item expires: UpdateTimeToLive with the attribute {:?} turns it on again",
             ttl.attribute
-        ));
+        )));
     }
 }

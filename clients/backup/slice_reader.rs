@@ -237,7 +237,9 @@ impl SliceReader<'_> {
         if !is_wanted {
             return Ok(());
         }
-        if record.as_ref().is_some_and(|record| Record::is_unresolved(record)) {
+        if let Some(unresolved) = record.as_ref().filter(|record| Record::is_unresolved(record))
+            && Record::is_unresolved(&Record::without_history(unresolved.clone()).map_err(of_owner)?)
+        {
             self.has_met_intent.set(true);
             // Falsify the sum, so that the next backup reads the leaf again and learns whether it still has intents.
             sum.add(Fingerprint::of(key.hash(), Digest([0; 16])));

@@ -26,7 +26,7 @@ pub struct SegmentRecords {
     pub records: Vec<(StoredKey, Bytes)>,
     /// All records of the file, packed.
     pub packed: Bytes,
-    /// Whether `packed` has no other records.
+    /// Whether `packed` has exactly `records`.
     pub is_whole: bool,
 }
 
@@ -46,7 +46,7 @@ impl<'a> SliceRecords<'a> {
         Ok(own)
     }
 
-    /// Reads the segment at a position of the slice's index.
+    /// Reads the segment at a position of the slice's index. Its registers lose their parts in histories.
     pub async fn read(&self, position: usize) -> Result<SegmentRecords, BackupError> {
         let segment = &self.index.segments[position];
         let mut read = self.of_current_leaves(segment).await?;
@@ -57,6 +57,18 @@ impl<'a> SliceRecords<'a> {
             !is_replaced && *record != delete
         });
         read.is_whole &= read.records.len() == before;
+        for (key, record) in &mut read.records {
+            let bucket = key.bucket();
+            if self.manifest.is_at_instant(bucket) || Record::has_history(record) {
+                let restored = match self.manifest.is_at_instant(bucket) {
+                    true => Record::before_outbox(record.clone()),
+                    false => Record::without_history(record.clone()).ok(),
+                };
+                *record =
+                    restored.ok_or_else(|| self.repository.damaged(&segment.file, "a register does not decode"))?;
+                read.is_whole = false;
+            }
+        }
         Ok(read)
     }
 

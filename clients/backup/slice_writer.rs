@@ -1,22 +1,27 @@
 //! The restore of one segment: its current records go to every owner in the new cluster.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::key::KeyHash;
 use cartwheel::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
 use cartwheel::message::Message;
 use cartwheel::message::client::{ErrorKind, RecordMerge, RequestError, SliceLeaves, SliceWrite};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
-use cartwheel::version::Record;
+use cartwheel::version::{Dot, Generation, Origin, Record};
 use cartwheel_client::Client;
 use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use xxhash_rust::xxh3::xxh3_64;
 
+use crate::change_files::{self, BATCH_LEN, Redo, len_of};
 use crate::item_value::expired_values;
 use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
@@ -27,6 +32,10 @@ use crate::{BackupError, Repository};
 
 /// The most packed bytes that fit into a client frame, with the other fields of the request.
 const PACKED_LEN_MAX: usize = cartwheel::limits::CLIENT_FRAME_LEN_MAX as usize - 1024;
+
+/// The bytes of changes after which a write is full, and the writes of changes that are sent at a time.
+const CHANGES_LEN: usize = PACKED_LEN_MAX / 4;
+const WRITES_AT_ONCE: usize = 4;
 
 /// How long a write is retried while its owner is overloaded or restarts.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -41,6 +50,8 @@ pub struct SliceWriter<'a> {
     pub now: WallTime,
     /// The sums of the backup's records, by the Merkle leaves of the new cluster.
     pub expected: RefCell<BTreeMap<SliceId, Vec<Sum>>>,
+    /// The leaves of the keys that have changes. Their sums would need a list of all these keys.
+    pub redone: RefCell<BTreeMap<SliceId, BTreeSet<u16>>>,
 }
 
 impl SliceWriter<'_> {
@@ -65,6 +76,56 @@ impl SliceWriter<'_> {
             } else {
                 self.write_siblings(slice, records, segment).await?
             };
+        }
+        Ok(totals)
+    }
+
+    /// Writes the last change of each key up to the backup's instant, as a register.
+    pub async fn write_changes(&self) -> Result<Totals, BackupError> {
+        let chain = change_files::chain(self.repository, self.manifest).await?;
+        let mut files = change_files::read(self.repository, self.manifest, chain.iter().rev());
+        let keyspaces = BTreeMap::from_iter(self.manifest.buckets.iter().map(|bucket| (bucket.id, bucket.keyspace())));
+        // No node has this origin, and its generation closes like that of every restored dot.
+        let dot = Dot { origin: Origin::new(xxh3_64(self.manifest.id.as_bytes()), Generation(0)), counter: 1 };
+        let (mut totals, mut records, mut len) = (Totals::default(), BTreeMap::new(), 0);
+        while let Some(changes) = files.try_next().await? {
+            for Redo { bucket, key, value, version, .. } in changes.into_iter().rev() {
+                let (hash, Some(&keyspace)) = (KeyHash::of(bucket, &key), keyspaces.get(&bucket)) else {
+                    continue;
+                };
+                let slice = SliceId { partition: hash.partition(self.nodes.partition_bits()), keyspace };
+                if let Entry::Vacant(entry) = records.entry(StoredKey::new(slice, hash, bucket, &key)) {
+                    len += len_of(&key, value.as_ref());
+                    entry.insert(Record::of_change(value, version, dot));
+                }
+            }
+            if len >= BATCH_LEN {
+                totals += self.write_redone(std::mem::take(&mut records)).await?;
+                len = 0;
+            }
+        }
+        totals += self.write_redone(records).await?;
+        Ok(totals)
+    }
+
+    async fn write_redone(&self, records: BTreeMap<StoredKey, Bytes>) -> Result<Totals, BackupError> {
+        let (mut writes, mut len) = (Vec::<(SliceId, Vec<_>)>::new(), 0);
+        for (key, record) in records {
+            let leaf = leaf_of(key.hash(), self.nodes.partition_bits());
+            self.redone.borrow_mut().entry(key.slice()).or_default().insert(leaf);
+            len += key.as_bytes().len() + record.len();
+            match writes.last_mut() {
+                Some((slice, records)) if *slice == key.slice() && len < CHANGES_LEN => records.push((key, record)),
+                _ => {
+                    len = key.as_bytes().len() + record.len();
+                    writes.push((key.slice(), vec![(key, record)]));
+                }
+            }
+        }
+        let writes = stream::iter(writes).map(|(slice, records)| self.write_packed(slice, pack(slice, &records)));
+        let (mut writes, mut totals) = (writes.buffer_unordered(WRITES_AT_ONCE), Totals::default());
+        while let Some(own) = writes.try_next().await? {
+            totals += own;
         }
         Ok(totals)
     }
@@ -94,7 +155,7 @@ impl SliceWriter<'_> {
         }
     }
 
-    /// Checks that every owner of a slice has exactly the records of the backup.
+    /// Checks that every owner of a slice has exactly the records of the backup, and in leaves with changes the same records.
     pub async fn compare(&self, slice: SliceId) -> Result<(), BackupError> {
         let expected = self.expected.borrow_mut().remove(&slice).unwrap_or_else(|| vec![Sum::default(); LEAVES.into()]);
         let (partition, began) = (slice.partition.0, Instant::now());
@@ -105,12 +166,13 @@ impl SliceWriter<'_> {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 continue;
             }
+            let mut sums = Vec::from_iter(expected.iter().map(|sum| Some(sum.short())));
+            for leaf in self.redone.borrow().get(&slice).into_iter().flatten().map(|leaf| usize::from(*leaf)) {
+                sums[leaf] = replies.first().and_then(|first| *first.sums.get(leaf)?);
+            }
             for ((node, _), reply) in self.nodes.owners_up(slice).zip(replies) {
-                let leaves = expected
-                    .iter()
-                    .enumerate()
-                    .filter(|(leaf, sum)| reply.sums.get(*leaf) != Some(&Some(sum.short())))
-                    .count();
+                let differs = |(leaf, sum): &(usize, &Option<_>)| sum.is_none() || reply.sums.get(*leaf) != Some(sum);
+                let leaves = sums.iter().enumerate().filter(differs).count();
                 if leaves > 0 {
                     return Err(BackupError::Differs { node, partition, leaves });
                 }

@@ -6,6 +6,7 @@ use cartwheel::merkle::LEAVES;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 
+use crate::change_files;
 use crate::error::BackupError;
 use crate::manifest::Manifest;
 use crate::meter::Meter;
@@ -43,6 +44,19 @@ pub async fn intact_part(
     is_partial: bool,
 ) -> Result<(Manifest, Vec<Gap>), BackupError> {
     let gaps = gaps(repository, manifest, rate).await?;
+    let mut intact = without_gaps(manifest, &gaps);
+    match change_files::verify(repository, manifest).await {
+        Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) if is_partial => {
+            repository.note(&format!(
+                "warning: {error}, so all keys are restored as the backup has copied them, not at one instant"
+            ));
+            (intact.instant, intact.may_split_transactions) = (None, true);
+        }
+        Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) => {
+            return Err(BackupError::BrokenChain { cause: error.to_string() });
+        }
+        verified => verified?,
+    }
     for Gap { error, partition, buckets, lost_leaves, .. } in &gaps {
         let mut note = format!("{error}: it has keys of partition {partition} in the buckets {}", buckets.join(", "));
         if *lost_leaves > 0 {
@@ -54,7 +68,7 @@ pub async fn intact_part(
         Some(first) if !is_partial => {
             Err(BackupError::Incomplete { backup: manifest.id.clone(), files: gaps.len(), first: first.error.clone() })
         }
-        _ => Ok((without_gaps(manifest, &gaps), gaps)),
+        _ => Ok((intact, gaps)),
     }
 }
 

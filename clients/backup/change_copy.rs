@@ -1,0 +1,150 @@
+//! The copy of histories into change files (HISTORY.md, rules 21 and 22).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::cdc::HistoryCursor;
+use cartwheel::message::Message;
+use cartwheel::message::client::{
+    ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError,
+};
+use cartwheel_client::{Client, Error};
+use tokio::time::{Instant, sleep};
+
+use crate::change_files::{ChangeFile, FILE_LEN, Redo, len_of};
+use crate::manifest::{BackupInstant, Manifest};
+use crate::{BackupError, Repository};
+
+/// How long a request is retried, which outlasts the failover of a proposer and the resolution of its transactions.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The requests for histories.
+#[derive(Clone, Copy)]
+pub struct Histories<'a> {
+    pub client: &'a Client,
+    /// How long each request is retried.
+    pub patience: Duration,
+}
+
+/// Whether the reader of a page has reached the end that the bucket's history had when it was closed. Fails if the history
+/// now ends earlier.
+pub fn has_reached(page: &HistoryPage, bucket: &Bucket, end: u64) -> Result<bool, Error> {
+    let refused = |refusal| Error::Refused { refusal, attempts: Vec::new() };
+    let segment = HistoryCursor::decode(&page.cursor).map_err(refused)?.segment;
+    if page.is_caught_up && segment < end {
+        let cause = format!("all owners of its segment {segment} have lost their data");
+        return Err(refused(RequestError::NotInHistory { name: bucket.name.clone(), cause }));
+    }
+    Ok(segment >= end)
+}
+
+impl Histories<'_> {
+    pub async fn ask<M: Message>(self, message: &M) -> Result<M::Reply, Error> {
+        let began = Instant::now();
+        loop {
+            match self.client.ask(message).await {
+                Err(error) if error.is_transient() && began.elapsed() < self.patience => sleep(RETRY_PAUSE).await,
+                reply => return reply,
+            }
+        }
+    }
+
+    pub async fn close(self, buckets: &[Bucket], backed_up_ms: u64) -> Result<HistoryClosed, Error> {
+        let buckets = buckets.iter().map(|bucket| bucket.name.clone()).collect();
+        self.ask(&HistoryClose { buckets, backed_up_ms }).await
+    }
+
+    /// The first change file of a backup whose copy begins now; `None` without a history that has begun.
+    pub async fn begin(self, repository: &Repository, manifest: &Manifest) -> Option<ChangeFile> {
+        let buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| bucket.has_history()).cloned());
+        if buckets.is_empty() {
+            return None;
+        }
+        let closed = self.close(&buckets, 0).await.inspect_err(|error| note_no_instant(repository, error)).ok()?;
+        let mut cursors = Vec::new();
+        for (bucket, ClosedHistory { id, earliest_ms, end }) in buckets.iter().zip(closed.histories) {
+            if earliest_ms.is_none() {
+                repository.note(&format!("warning: the history of {} has not begun yet", bucket.name));
+                continue;
+            }
+            // The changes of the last segment may still be in outboxes, which a restore drops.
+            cursors.push((bucket.id, HistoryCursor::at(id, end.saturating_sub(1)).encode()));
+        }
+        (!cursors.is_empty()).then(|| ChangeFile::first(cursors))
+    }
+
+    /// Copies the changes that were made during the copy of a backup, whose instant is the end of that copy. Returns `None`
+    /// if the histories can't be read: a backup without an instant is better than none.
+    pub async fn finish(
+        self,
+        repository: &Repository,
+        manifest: &Manifest,
+        mut file: ChangeFile,
+    ) -> Result<Option<BackupInstant>, BackupError> {
+        let is_followed = |bucket: &&Bucket| bucket.has_history() && file.has(bucket.id);
+        let buckets = Vec::from_iter(manifest.buckets.iter().filter(is_followed).cloned());
+        let ids = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.id));
+        file.cursors.retain(|(id, _)| ids.contains(id));
+        if buckets.is_empty() {
+            return Ok(None);
+        }
+        let copied = match self.close(&buckets, 0).await {
+            Ok(closed) => self.copy(repository, &manifest.id, &mut file, &buckets, &closed).await,
+            Err(error) => Err(error.into()),
+        };
+        match copied {
+            Ok(()) => {
+                Ok(Some(BackupInstant { time_ms: file.closed_ms, buckets: ids, last_file: file.previous().to_owned() }))
+            }
+            Err(BackupError::Request(error)) => {
+                note_no_instant(repository, &error);
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes `file` and its successors for the backup `id`, up to the closed time. `closed` is the reply for `buckets`,
+    /// which include all of the file's. After an error, the file may have changes that were not written.
+    pub async fn copy(
+        self,
+        repository: &Repository,
+        id: &str,
+        file: &mut ChangeFile,
+        buckets: &[Bucket],
+        closed: &HistoryClosed,
+    ) -> Result<(), BackupError> {
+        let mut len = 0;
+        for (bucket, history) in buckets.iter().zip(&closed.histories) {
+            let Some(position) = file.cursors.iter().position(|(id, _)| *id == bucket.id) else {
+                continue;
+            };
+            let mut has_all = false;
+            while !has_all {
+                let cursor: Bytes = file.cursors[position].1.clone();
+                let page =
+                    self.ask(&HistoryRead { bucket: bucket.name.clone(), cursor, ..HistoryRead::default() }).await?;
+                has_all = has_reached(&page, bucket, history.end)?;
+                file.cursors[position].1 = page.cursor;
+                for KeyChange { key, time_ms, new, new_version, old_version, .. } in page.changes {
+                    len += len_of(&key, new.as_ref());
+                    let version = new_version.max(old_version);
+                    file.changes.push(Redo { bucket: bucket.id, key, time_ms, value: new, version });
+                }
+                if len >= FILE_LEN {
+                    file.write(repository, id).await?;
+                    len = 0;
+                }
+            }
+        }
+        file.closed_ms = file.closed_ms.max(closed.time_ms);
+        file.write(repository, id).await
+    }
+}
+
+fn note_no_instant(repository: &Repository, error: &Error) {
+    repository.note(&format!("warning: the backup is not of one instant, since the histories can't be read: {error}"));
+}
