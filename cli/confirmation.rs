@@ -18,6 +18,11 @@ pub struct Confirmation {
 impl Confirmation {
     /// Asks the user to type `word`, unless --yes is given. `effect` follows "this would".
     pub fn ask(self, effect: &str, word: &str) -> Result<(), UsageError> {
+        self.ask_with(effect, "and can't be undone", word)
+    }
+
+    /// Like [`Self::ask`], with another warning after the effect.
+    pub fn ask_with(self, effect: &str, warning: &str, word: &str) -> Result<(), UsageError> {
         if self.yes {
             return Ok(());
         }
@@ -25,7 +30,7 @@ impl Confirmation {
             let effect = effect.to_owned();
             return Err(UsageError::NeedsConfirmation { effect });
         }
-        output::note(&format!("This would {effect}, and can't be undone. Type `{word}` to confirm:"));
+        output::note(&format!("This would {effect}, {warning}. Type `{word}` to confirm:"));
         let mut answer = String::new();
         match io::stdin().read_line(&mut answer) {
             Ok(_) if answer.trim() == word => Ok(()),

@@ -35,6 +35,7 @@ mod redis_copy;
 mod removal;
 mod request_options;
 mod survey;
+mod times;
 mod tokens;
 mod whole_number;
 

@@ -14,7 +14,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 24] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 26] {
     let keyspace = match policy.keyspace {
         None => "that of n".to_owned(),
         Some(Keyspace::OWN) => "own".to_owned(),
@@ -42,6 +42,8 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 24] {
         ("type", policy.value_type.to_string()),
         ("stamp_on_arrival", policy.stamp_on_arrival.to_string()),
         ("feed", if policy.has_feed() { Ttl(policy.feed_retention_ms).to_string() } else { "off".to_owned() }),
+        ("history", if policy.has_history() { Ttl(policy.history_ms).to_string() } else { "off".to_owned() }),
+        ("kept_until", policy.kept_until().map_or("none".to_owned(), |until| crate::times::show(until.0))),
         ("quota", bytesize::ByteSize(policy.quota_bytes).display().iec().to_string().replace(' ', "")),
         ("rate_limit", policy.rate_limit.to_string()),
         ("redis_database", policy.redis_database.map_or("none".to_owned(), |number| number.to_string())),

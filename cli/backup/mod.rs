@@ -27,10 +27,10 @@ pub use encrypted::create_key;
 #[derive(Debug, Args)]
 pub struct Location {
     /// A directory, or s3://BUCKET/PREFIX
-    target: String,
+    pub target: String,
     /// The key of encrypted backups, from `cartwheel backup key`
     #[arg(long, env = "CARTWHEEL_BACKUP_KEY_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    key_file: Option<PathBuf>,
+    pub key_file: Option<PathBuf>,
 }
 
 impl Location {

@@ -1,11 +1,13 @@
 //! `cartwheel backup`.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
-use cartwheel_backup::{BackupError, BackupOptions, PruneOptions, Pruned, Repository, Summary, Totals};
+use cartwheel::message::client::ErrorKind;
+use cartwheel_backup::{BackupError, BackupOptions, Follower, PruneOptions, Pruned, Repository, Summary, Totals};
 use clap::{Args, Subcommand, ValueHint};
 use serde::Serialize;
 
@@ -13,7 +15,7 @@ use crate::backup::{self, Location};
 use crate::connection::{self, Target};
 use crate::error::failure::{Failure, FailureKind};
 use crate::output::{self, Format};
-use crate::whole_number;
+use crate::{times, whole_number};
 
 /// Back up a running cluster to a directory or an S3 bucket; verify, list and delete backups
 ///
@@ -27,6 +29,7 @@ pub struct Backup {
 #[derive(Debug, Subcommand)]
 enum Command {
     Create(Create),
+    Follow(Follow),
     /// List the backups, the newest first
     List {
         #[command(flatten)]
@@ -72,7 +75,8 @@ enum Command {
 /// Back up a running cluster
 ///
 /// A backup has all buckets and users, and every write and delete that was acknowledged before its start. It copies
-/// only the key ranges that have changed since the last backup in TARGET, and continues an interrupted backup.
+/// only the key ranges that have changed since the last backup in TARGET, and continues an interrupted backup. It has all buckets
+/// with a history at one instant, which is the end of the backup.
 #[derive(Debug, Args)]
 struct Create {
     #[command(flatten)]
@@ -94,6 +98,19 @@ struct Create {
     prepare_timeout: Duration,
 }
 
+/// Keep adding the changes of all buckets with a history to the newest backup, so that a restore can reach any instant
+///
+/// It creates a backup if TARGET has none, or if the cluster has other histories than the newest backup. It moves on to each
+/// new backup. It runs until it is stopped, and retries after an error.
+#[derive(Debug, Args)]
+struct Follow {
+    #[command(flatten)]
+    location: Location,
+    /// The time between two copies, which is about what the loss of the cluster would cost
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = humantime::parse_duration)]
+    interval: Duration,
+}
+
 /// The outcome of a backup or a restore.
 #[derive(Serialize)]
 pub struct Report {
@@ -111,15 +128,18 @@ impl Report {
     }
 
     pub fn as_text(&self, verb: &str) -> String {
-        let Self { summary: Summary { backup, state, .. }, totals, seconds } = self;
+        let Self { summary: Summary { backup, state, instant_ms, .. }, totals, seconds } = self;
+        let instant =
+            instant_ms.map(|ms| format!(" The buckets with a history are as they were at {}.", times::show(ms)));
         let (records, bytes, rate) =
             (output::counted(totals.records, "record"), size(totals.bytes), totals.bytes as f64 / 1e6 / seconds);
         let reused = (totals.reused_bytes > 0).then(|| format!(", and reused {}", size(totals.reused_bytes)));
         let skipped =
             (totals.skipped_records > 0).then(|| format!("; {} more were stored already", totals.skipped_records));
         output::wrapped(&format!(
-            "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
-            reused.or(skipped).unwrap_or_default()
+            "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.{}",
+            reused.or(skipped).unwrap_or_default(),
+            instant.unwrap_or_default()
         ))
     }
 }
@@ -129,6 +149,7 @@ impl Backup {
         connection::block_on(async {
             match self.command {
                 Command::Create(create) => create.run(target, format).await,
+                Command::Follow(follow) => follow.run(target).await,
                 Command::List { location } => list(&location.open(false)?, format).await,
                 Command::Verify { location, backup } => verify(&location.open(false)?, backup.as_deref(), format).await,
                 Command::Prune { location, keep, no_verify, dry_run } => {
@@ -161,6 +182,60 @@ impl Create {
     }
 }
 
+impl Follow {
+    /// The least time between two copies, and the longest pause after errors in a row.
+    const INTERVAL_MIN: Duration = Duration::from_millis(100);
+    const BACKOFF_MAX: Duration = Duration::from_secs(60);
+
+    /// Needs no handler for signals, since every file appears atomically.
+    async fn run(self, target: &Target) -> Result<(), Failure> {
+        let repository = self.location.open(true)?;
+        let mut follower = Follower::new(BackupOptions {
+            rate: None,
+            selection: BTreeSet::new(),
+            is_full: false,
+            is_best_effort: false,
+            prepare_timeout: Duration::from_secs(3600),
+        });
+        let (interval, mut failures, mut has_begun) = (self.interval.max(Self::INTERVAL_MIN), 0, false);
+        backup::on_cluster(target, async |cluster| {
+            loop {
+                let began = Instant::now();
+                let mut pause = interval;
+                match follower.step(cluster, &repository).await {
+                    Ok(time_ms) => {
+                        if failures > 0 || !has_begun {
+                            output::note(&format!(
+                                "{} can restore up to {}, and follows",
+                                repository.name,
+                                times::show(time_ms)
+                            ));
+                        }
+                        (failures, has_begun) = (0, true);
+                    }
+                    // No retry mends a wrong location, key or role.
+                    Err(error) if !has_begun && is_lasting(&error) => return Err(error),
+                    Err(error) => {
+                        pause = began.elapsed() + Self::BACKOFF_MAX.min(Duration::from_secs(1 << failures.min(6)));
+                        failures += 1;
+                        output::note(&format!("warning: {error}; retrying"));
+                    }
+                }
+                tokio::time::sleep(pause.saturating_sub(began.elapsed())).await;
+            }
+        })
+        .await
+    }
+}
+
+fn is_lasting(error: &BackupError) -> bool {
+    match error {
+        BackupError::Request(error) => error.kind() == ErrorKind::NotAllowed,
+        BackupError::Encrypted { .. } | BackupError::OtherCluster { .. } | BackupError::OtherFormat { .. } => true,
+        _ => false,
+    }
+}
+
 fn create_key(path: PathBuf, format: Option<Format>) -> Result<(), Failure> {
     let file = path.display().to_string();
     backup::create_key(&path).map_err(|cause| Failure::File { action: "create", path, cause })?;
@@ -172,7 +247,7 @@ fn create_key(path: PathBuf, format: Option<Format>) -> Result<(), Failure> {
 }
 
 async fn verify(repository: &Repository, id: Option<&str>, format: Option<Format>) -> Result<(), Failure> {
-    let manifest = repository.finished(id).await?;
+    let manifest = cartwheel_backup::restore_point(repository, id, None).await?;
     cartwheel_backup::verify(repository, &manifest, None).await?;
     Ok(output::show(format, &manifest.summary(), |own| {
         output::wrapped(&format!(
@@ -193,7 +268,10 @@ async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Fai
             Ok(manifest) if manifest.uses_any(&marked) => {
                 backups.push(Summary { state: "damaged", ..manifest.summary() })
             }
-            Ok(manifest) => backups.push(manifest.summary()),
+            Ok(manifest) => {
+                let latest_ms = cartwheel_backup::latest_instant(repository, &manifest).await?;
+                backups.push(Summary { latest_ms, ..manifest.summary() });
+            }
             Err(error @ BackupError::Damaged { .. }) => {
                 output::note(&error.to_string());
                 outcome = Err(Failure::Shown(FailureKind::Refused));
@@ -205,10 +283,14 @@ async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Fai
         output::note(&format!("{} has no backup", repository.name));
     }
     output::show(format, &backups, |backups| {
-        let mut table = output::table(&["backup", "state", "buckets", "files", "size"]);
+        let has_instants = backups.iter().any(|own| own.instant_ms.is_some());
+        let headings = ["backup", "state", "buckets", "files", "size", "restores from", "to"];
+        let columns = if has_instants { headings.len() } else { headings.len() - 2 };
+        let mut table = output::table(&headings[..columns]);
         for own in backups {
             let (buckets, files) = (own.buckets.to_string(), own.files.to_string());
-            table.add_row([&own.backup, &state_of(own), &buckets, &files, &size(own.size)]);
+            let [from, to] = [own.instant_ms, own.latest_ms].map(|time| time.map_or("-".to_owned(), times::show));
+            table.add_row(&[&own.backup, &state_of(own), &buckets, &files, &size(own.size), &from, &to][..columns]);
         }
         table.trim_fmt()
     })?;

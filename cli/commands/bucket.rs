@@ -5,6 +5,7 @@ use cartwheel::bucket::{Bucket as Policy, BucketDurability, RedisAtomicity, Valu
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{BucketChange, BucketEdit, HistoryClose};
 use cartwheel::quorum::QuorumKind;
 use cartwheel::table::{IndexProjection, KeySchema};
 use cartwheel::version::ConflictRule;
@@ -19,7 +20,7 @@ use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 use crate::policy::{default_policy, differences, policy, settings};
-use crate::whole_number;
+use crate::{times, whole_number};
 
 /// Create, list, change or delete buckets, each with its replication factor and consistency level
 #[derive(Debug, Args)]
@@ -48,8 +49,12 @@ enum Action {
     /// Change the quorums, limits or time to live of a bucket; a majority of the members must be up
     Update(Update),
     /// Delete all keys of a bucket at once, and keep its policy; a background job frees the space
+    ///
+    /// The keys of a bucket with a history stay for its retention, and `cartwheel restore --bucket NAME` brings them back.
     Truncate(Doomed),
     /// Delete a bucket with all its keys at once; a background job frees the space
+    ///
+    /// A bucket with a history stays for its retention, and `cartwheel restore --bucket NAME` brings it back.
     Delete(Doomed),
 }
 
@@ -130,6 +135,9 @@ struct Create {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    /// Keep every change with its old value for this long, from 10s to 366d, for `cartwheel changes`; needs --linearizable
+    #[arg(long, value_name = "DURATION", value_parser = history_ms)]
+    history: Option<u64>,
     /// The number, from 0 to 255, by which Redis clients select the bucket; needs --linearizable or --conflict lww
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, u8::MAX.into()))]
     redis_database: Option<u8>,
@@ -193,8 +201,60 @@ enum Type {
 struct Doomed {
     /// Bucket name
     name: String,
+    /// Keep nothing that could be restored, also of earlier deletions and truncations of this bucket
+    #[arg(long)]
+    purge: bool,
     #[command(flatten)]
     confirmation: Confirmation,
+}
+
+impl Doomed {
+    /// Asks for the confirmation. A history may allow a restore, so the question promises nothing either way.
+    fn confirm(&self, effect: &str) -> Result<(), UsageError> {
+        let name = &self.name;
+        if self.purge || is_of_nodes(name) {
+            return self.confirmation.ask(effect, name);
+        }
+        self.confirmation.ask_with(effect, "which can't be undone unless the bucket has a history", name)
+    }
+
+    /// Purges the deleted buckets of this name if that is wanted, and returns whether there were any.
+    async fn purge(&self, client: &Client) -> Result<bool, Failure> {
+        let mut deleted = if self.purge { client.buckets().await? } else { Vec::new() };
+        deleted.retain(|bucket| bucket.is_deleted() && bucket.original_name() == self.name);
+        for Policy { name, id, .. } in &deleted {
+            let (name, change) = (name.clone(), BucketEdit::Delete);
+            client.ask(&BucketChange { name, id: Some(*id), change, request: 0 }).await?;
+        }
+        Ok(!deleted.is_empty())
+    }
+
+    /// Runs the deletion or the truncation, and says whether it can be undone.
+    async fn perform<T>(
+        &self,
+        client: &Client,
+        command: impl AsyncFn() -> Result<T, cartwheel_client::Error>,
+    ) -> Result<Option<T>, Failure> {
+        let before = client.buckets().await?.into_iter().find(|bucket| bucket.name == self.name);
+        if before.is_none() && self.purge(client).await? {
+            return Ok(None);
+        }
+        let outcome = command().await?;
+        self.purge(client).await?;
+        let name = &self.name;
+        output::note(&output::wrapped(&match before {
+            Some(bucket) if bucket.has_history() && !bucket.is_deleted() && !self.purge => format!(
+                "The keys stay on the disks for {}: `cartwheel restore --bucket {name}` brings them back, and `cartwheel bucket delete {}` frees the space.",
+                humantime::format_duration(std::time::Duration::from_millis(bucket.history_ms)),
+                bucket.deleted_at(cartwheel::time::WallTime::UNKNOWN).name
+            ),
+            Some(bucket) if bucket.has_history() => {
+                "The keys are purged: only a backup can bring them back.".to_owned()
+            }
+            _ => format!("{name} had no history, so there is no way back but a backup."),
+        }));
+        Ok(Some(outcome))
+    }
 }
 
 impl Bucket {
@@ -210,7 +270,7 @@ impl Bucket {
             return Ok(output::show(format, row, details)?);
         }
         if hides_nodes_own {
-            rows.retain(|row| !is_of_nodes(&row.policy.name));
+            rows.retain(|row| !is_of_nodes(&row.policy.name) || row.policy.is_deleted());
         }
         // A deleted bucket leaves no row, and a table without rows would say nothing.
         if rows.is_empty() && format != Some(Format::Json) {
@@ -225,12 +285,8 @@ impl Action {
     fn check(&self) -> Result<(), UsageError> {
         match self {
             Self::Update(update) if update.changes() == BucketUpdate::default() => Err(UsageError::EmptyUpdate),
-            Self::Truncate(Doomed { name, confirmation }) => {
-                confirmation.ask(&format!("delete all keys of the bucket {name}"), name)
-            }
-            Self::Delete(Doomed { name, confirmation }) => {
-                confirmation.ask(&format!("delete the bucket {name} with all its keys"), name)
-            }
+            Self::Truncate(doomed) => doomed.confirm(&format!("delete all keys of the bucket {}", doomed.name)),
+            Self::Delete(doomed) => doomed.confirm(&format!("delete the bucket {} with all its keys", doomed.name)),
             _ => Ok(()),
         }
     }
@@ -258,19 +314,26 @@ impl Action {
                 {
                     changes.feed_retention_ms = None;
                 }
+                update.confirm_lost_history(client).await?;
                 let updated = client.update_bucket(&update.name, changes).await?;
                 warn_of_needed_nodes(client, &updated).await;
                 updated
             }
-            Self::Truncate(Doomed { name, .. }) => client.truncate_bucket(&name).await?,
-            Self::Delete(Doomed { name, .. }) => {
-                client.delete_bucket(&name).await?;
+            Self::Truncate(doomed) => {
+                match doomed.perform(client, async || client.truncate_bucket(&doomed.name).await).await? {
+                    Some(policy) => policy,
+                    None => return Ok(Vec::new()),
+                }
+            }
+            Self::Delete(doomed) => {
+                doomed.perform(client, async || client.delete_bucket(&doomed.name).await).await?;
                 return Ok(Vec::new());
             }
             Self::List { .. } => return list(client).await,
             Self::Show { name } => {
                 let shown = crate::policy::policy(client, &name).await?;
-                return Ok(vec![Row::new(shown, &sizes(client).await)]);
+                let restorable_ms = restorable(client, &shown).await;
+                return Ok(vec![Row { restorable_ms, ..Row::new(shown, &sizes(client).await) }]);
             }
         };
         Ok(vec![Row::new(policy, &[])])
@@ -280,6 +343,21 @@ impl Action {
 async fn list(client: &Client) -> Result<Vec<Row>, Failure> {
     let (policies, sizes) = (client.buckets().await?, sizes(client).await);
     Ok(policies.into_iter().map(|policy| Row::new(policy, &sizes)).collect())
+}
+
+/// The first and the last time to which the bucket can be restored from its history, if it has one that can be read.
+async fn restorable(client: &Client, bucket: &Policy) -> Option<(u64, u64)> {
+    if !bucket.has_history() {
+        return None;
+    }
+    let closed = client.ask(&HistoryClose { buckets: vec![bucket.name.clone()], backed_up_ms: 0 }).await;
+    let closed =
+        closed.inspect_err(|error| output::note(&format!("the range of the history is unknown: {error}"))).ok()?;
+    let Some(earliest_ms) = closed.histories.first()?.earliest_ms else {
+        output::note(&cartwheel_backup::BackupError::NotBegun { bucket: bucket.name.clone() }.to_string());
+        return None;
+    };
+    Some((earliest_ms, bucket.deletion.as_ref().map_or(closed.time_ms, |deletion| deletion.time_ms)))
 }
 
 /// No sizes if they are unavailable: the policies are needed most when a node is in trouble.
@@ -321,8 +399,10 @@ impl Create {
             rate_limit: self.limits.rate_limit.unwrap_or(0),
             redis_database: self.redis_database,
             redis_atomicity: self.redis_atomicity.map_or(default.redis_atomicity, Into::into),
+            history_ms: self.history.unwrap_or(0),
             ..default
         }
+        .with_first_history()
         .resolved()
     }
 }
@@ -442,6 +522,9 @@ pub struct Update {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    /// Keep every change of a linearizable bucket or a table for this long, from 10s to 366d; `off` deletes the history
+    #[arg(long, value_name = "DURATION", value_parser = history_ms)]
+    history: Option<u64>,
     /// The number, from 0 to 255, by which Redis clients select the bucket, or `none`. A number that a bucket has had
     /// before needs every node up, and its clients then see other keys and locks
     #[arg(long, value_name = "NUMBER", value_parser = database_edit)]
@@ -451,9 +534,27 @@ pub struct Update {
     redis_atomicity: Option<Atomicity>,
     #[command(flatten)]
     limits: Limits,
+    #[command(flatten)]
+    confirmation: Confirmation,
 }
 
 impl Update {
+    /// Asks for a confirmation if the update ends or shortens a history.
+    async fn confirm_lost_history(&self, client: &Client) -> Result<(), Failure> {
+        let (name, Some(history_ms)) = (&self.name, self.history) else {
+            return Ok(());
+        };
+        if history_ms >= crate::policy::policy(client, name).await?.history_ms {
+            return Ok(());
+        }
+        let retention = humantime::format_duration(std::time::Duration::from_millis(history_ms));
+        let effect = match history_ms {
+            0 => format!("delete the history of the bucket {name}"),
+            _ => format!("delete the changes of the bucket {name} that are older than {retention}"),
+        };
+        Ok(self.confirmation.ask(&effect, name)?)
+    }
+
     pub fn changes(&self) -> BucketUpdate {
         BucketUpdate {
             r: self.r,
@@ -476,6 +577,7 @@ impl Update {
             redis_database: self.redis_database,
             redis_atomicity: self.redis_atomicity.map(Into::into),
             ttl_delay_ms: self.ttl_delay,
+            history_ms: self.history,
         }
     }
 }
@@ -510,6 +612,13 @@ fn ttl_delay_ms(word: &str) -> Result<u64, &'static str> {
     }
 }
 
+fn history_ms(word: &str) -> Result<u64, &'static str> {
+    if word == "off" {
+        return Ok(0);
+    }
+    retention_ms(word).map_err(|_| "expected a duration, such as 7d, or `off`")
+}
+
 fn database_edit(word: &str) -> Result<DatabaseEdit, &'static str> {
     if word == "none" {
         return Ok(DatabaseEdit::Remove);
@@ -530,12 +639,15 @@ pub struct Row {
     keys: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     bytes: Option<u64>,
+    /// The first and the last time to which the history can restore the bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_ms: Option<(u64, u64)>,
 }
 
 impl Row {
     pub fn new(policy: Policy, sizes: &[BucketSize]) -> Self {
         let size = sizes.iter().find(|size| size.name == policy.name);
-        Self { keys: size.map(|size| size.keys), bytes: size.map(|size| size.bytes), policy }
+        Self { keys: size.map(|size| size.keys), bytes: size.map(|size| size.bytes), policy, restorable_ms: None }
     }
 }
 
@@ -544,7 +656,7 @@ const HEADINGS: [&str; 8] = ["bucket", "kind", "n", "r", "w", "keys", "bytes", "
 pub fn as_text(rows: &[Row]) -> String {
     let mut table = output::table(&HEADINGS);
     let unknown = || "-".to_owned();
-    for Row { policy, keys, bytes } in rows {
+    for Row { policy, keys, bytes, .. } in rows {
         table.add_row([
             policy.name.clone(),
             kind_of(policy).to_owned(),
@@ -560,7 +672,7 @@ pub fn as_text(rows: &[Row]) -> String {
 }
 
 /// All about one bucket, with a line for each setting.
-fn details(Row { policy, keys, bytes }: &Row) -> String {
+fn details(Row { policy, keys, bytes, restorable_ms }: &Row) -> String {
     let mut lines = vec![("bucket", policy.name.clone()), ("kind", kind_of(policy).to_owned())];
     lines.extend(keys.map(|keys| ("keys", keys.to_string())));
     lines.extend(bytes.map(|bytes| ("bytes", ByteSize(bytes).display().iec().to_string())));
@@ -583,6 +695,9 @@ fn details(Row { policy, keys, bytes }: &Row) -> String {
         lines.push(("protected", schema.is_protected.to_string()));
     }
     lines.extend(settings(policy));
+    lines.extend(
+        restorable_ms.map(|(from, to)| ("restorable", format!("{} to {}", times::show(from), times::show(to)))),
+    );
     lines.iter().map(|(name, value)| format!("{name:<17} {value}\n")).collect()
 }
 

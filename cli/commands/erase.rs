@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cartwheel_client::{Client, JobState, JobsDescription, NodeId};
+use cartwheel_client::{BucketPolicy, Client, JobState, JobsDescription, NodeId};
 use clap::Args;
 use serde::Serialize;
 
@@ -11,6 +11,7 @@ use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
+use crate::times;
 
 const POLL: Duration = Duration::from_secs(1);
 
@@ -20,7 +21,8 @@ const POLL: Duration = Duration::from_secs(1);
 /// makes each node wait until it has every delete until now, drop the replies that it keeps for retries, purge the
 /// tombstones, and rewrite all its files. That takes some minutes at least, and needs every node up. The job `compaction`
 /// does the work, also after this command has ended. Backups keep what they have: make the next one with --full, and
-/// prune the older ones.
+/// prune the older ones. A history keeps old values for its retention, and so does a deleted bucket that had one: the
+/// command names these blockers, each with the time from which another erasure removes the values.
 #[derive(Debug, Args)]
 pub struct Erase {
     /// Report on the last erasure, and request no new one
@@ -37,6 +39,17 @@ struct Report {
     before_ms: Option<u64>,
     is_complete: bool,
     nodes: Vec<NodeErasure>,
+    #[serde(skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    blockers: Vec<Blocker>,
+}
+
+/// A bucket whose history keeps values that the erasure would remove.
+#[derive(Clone, Serialize)]
+struct Blocker {
+    bucket: String,
+    is_deleted: bool,
+    /// The time from which another erasure removes these values.
+    until_ms: u64,
 }
 
 #[derive(Serialize)]
@@ -69,7 +82,17 @@ impl Erase {
                 tokio::time::sleep(POLL).await;
                 report = Report::ask(target, before_ms).await?;
             }
-            Ok(output::show(format, &report, Report::as_text)?)
+            if let Some(before_ms) = before_ms {
+                report.blockers =
+                    client.buckets().await?.iter().filter_map(|own| Blocker::of(own, before_ms)).collect();
+            }
+            let mut text = report.as_text() + &Blocker::all_as_text(&report.blockers);
+            if self.status && report.is_complete && report.blockers.is_empty() {
+                // The nodes don't remember the blockers of that time.
+                text += "\nIf a history or a deleted bucket blocked that erasure, its values need a new one.";
+            }
+            report.is_complete &= report.blockers.is_empty();
+            Ok(output::show(format, &report, |_| text)?)
         })
     }
 }
@@ -78,7 +101,7 @@ impl Report {
     async fn ask(target: &Target, before_ms: Option<u64>) -> Result<Self, Failure> {
         let members = members::ask_each_and_joining(target, async |client: Client| client.jobs().await).await?;
         let nodes = Vec::from_iter(members.into_iter().map(|member| NodeErasure::of(member, before_ms)));
-        Ok(Self { before_ms, is_complete: nodes.iter().all(|node| node.is_complete), nodes })
+        Ok(Self { before_ms, is_complete: nodes.iter().all(|node| node.is_complete), nodes, blockers: Vec::new() })
     }
 
     fn as_text(&self) -> String {
@@ -87,7 +110,10 @@ impl Report {
         };
         let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(before_ms));
         if self.is_complete {
-            return format!("The values that were deleted or replaced before {time} have left the files of all nodes.");
+            let exception = if self.blockers.is_empty() { "" } else { ", except those below" };
+            return format!(
+                "The values that were deleted or replaced before {time} have left the files of all nodes{exception}."
+            );
         }
         let mut table = output::table(&["node", "done", "waits for"]);
         for NodeErasure { node, percent, waits_for, .. } in &self.nodes {
@@ -98,6 +124,38 @@ impl Report {
             "The erasure of the deletes before {time} is under way: `cartwheel erase --status --wait` waits for it.\n{}",
             table.trim_fmt()
         )
+    }
+}
+
+impl Blocker {
+    /// Two steps of the retention, each of which runs at least once a minute.
+    const RETENTION_DELAY_MS: u64 = 180_000;
+
+    fn of(bucket: &BucketPolicy, before_ms: u64) -> Option<Self> {
+        // The last segment stays until an idle drainer writes the next one.
+        let kept_ms = bucket.history_ms.max(bucket.feed_retention_ms / 2);
+        let until_ms = bucket.kept_until().map_or(before_ms.saturating_add(kept_ms), |until| until.0);
+        bucket.has_history().then(|| Self {
+            bucket: bucket.name.clone(),
+            is_deleted: bucket.is_deleted(),
+            until_ms: until_ms.saturating_add(Self::RETENTION_DELAY_MS),
+        })
+    }
+
+    fn all_as_text(blockers: &[Self]) -> String {
+        let mut text = String::new();
+        for Self { bucket, is_deleted, until_ms } in blockers {
+            let (what, remedy) = match is_deleted {
+                true => ("The deleted bucket", format!("bucket delete {bucket}")),
+                false => ("The history of", format!("bucket update {bucket} --history off")),
+            };
+            text += "\n";
+            text += &output::wrapped(&format!(
+                "{what} {bucket} keeps its values: erase again after {}, or after `cartwheel {remedy}`.",
+                times::show(*until_ms)
+            ));
+        }
+        text
     }
 }
 

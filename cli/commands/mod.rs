@@ -5,6 +5,7 @@ mod backup;
 mod bench;
 mod bucket;
 mod cert;
+mod changes;
 mod check_config;
 mod cluster;
 mod completions;
@@ -66,6 +67,7 @@ pub enum Command {
     Map(OnCluster<map::Map>),
     Lock(OnCluster<lock::Lock>),
     Watch(OnCluster<watch::Watch>),
+    Changes(OnCluster<changes::Changes>),
     Ask(OnCluster<ask::Ask>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
@@ -111,6 +113,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Map(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Lock(on) => on.command.run(&on.target, format),
         Command::Watch(on) => on.command.run(&on.target, format),
+        Command::Changes(on) => on.command.run(&on.target, format),
         Command::Ask(on) => on.command.run(&on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),

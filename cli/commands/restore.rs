@@ -1,31 +1,45 @@
 //! `cartwheel restore`.
 
 use std::num::NonZeroU64;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use cartwheel::message::client::UserDescription;
-use cartwheel_backup::{Gap, RestoreOptions, Restored, Totals, restore, restore_bucket};
-use clap::Args;
+use cartwheel_backup::{BackupError, Gap, RestoreOptions, Restored, RestoredHistory, Totals};
+use cartwheel_backup::{restore, restore_bucket, restore_history, restore_point};
+use clap::{Args, ValueHint};
 use serde::Serialize;
 
 use super::backup::{Report, size};
-use crate::backup::{self, Location};
+use crate::backup::{self, Location, Terminal};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
+use crate::times;
 
 /// Restore a backup into a new, empty cluster of any size, or one bucket into a running cluster
 ///
 /// Every file is verified before anything is written. For a whole backup, create the cluster with `cartwheel cluster
 /// init`, start all its nodes, and keep clients away: the cluster refuses requests for data until every owner has been
 /// compared with the backup. With --bucket, the other buckets keep serving.
+///
+/// Without SOURCE, a bucket is restored from its history in the cluster: to the time of --at, or else as it was before its
+/// last deletion or truncation. Keep clients away from the new bucket until the command has ended.
 #[derive(Debug, Args)]
 pub struct Restore {
-    #[command(flatten)]
-    location: Location,
-    /// The id or number of the backup [default: the newest finished one]
-    #[arg(long, value_name = "ID")]
+    /// A directory, or s3://BUCKET/PREFIX
+    #[arg(required_unless_present = "bucket")]
+    source: Option<String>,
+    /// The key of encrypted backups, from `cartwheel backup key`
+    #[arg(long, env = "CARTWHEEL_BACKUP_KEY_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    key_file: Option<PathBuf>,
+    /// The id or number of the backup [default: the newest finished one that has the time]
+    #[arg(long, value_name = "ID", requires = "source")]
     backup: Option<String>,
+    /// Restore the buckets with a history to a time such as 2027-01-05T14:01:00Z, a local time such as 14:01, or an age
+    /// such as 10m [default: the newest instant]
+    #[arg(long, value_name = "TIME", value_parser = times::parse)]
+    at: Option<u64>,
     /// Restore only this bucket, which must be missing or empty in the cluster
     #[arg(long, conflicts_with = "resume")]
     bucket: Option<String>,
@@ -33,7 +47,7 @@ pub struct Restore {
     #[arg(long = "as", value_name = "NEW", requires = "bucket")]
     new_name: Option<String>,
     /// Leave out missing and damaged files, and name them
-    #[arg(long)]
+    #[arg(long, requires = "source")]
     partial: bool,
     /// Leave out the users of the backup, which the original cluster may have deleted since
     #[arg(long)]
@@ -55,8 +69,53 @@ struct RestoreReport {
     missing: Vec<Gap>,
 }
 
+#[derive(Serialize)]
+struct HistoryReport<'a> {
+    bucket: &'a str,
+    #[serde(flatten)]
+    restored: RestoredHistory,
+    seconds: f64,
+}
+
 impl Restore {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        if let Some(time_ms) = self.at {
+            output::note(&format!("restoring to {}", times::show(time_ms)));
+        }
+        match (self.source.clone(), &self.bucket) {
+            (None, Some(name)) => self.restore_from_history(name, target, format),
+            (source, _) => {
+                let location = Location { target: source.unwrap_or_default(), key_file: self.key_file.clone() };
+                self.restore_from_backup(&location, target, format)
+            }
+        }
+    }
+
+    fn restore_from_history(&self, name: &str, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let (began, terminal, new_name) =
+            (Instant::now(), Terminal::default(), self.new_name.as_deref().unwrap_or(name));
+        let restored = connection::block_on(backup::on_cluster(target, async |cluster| {
+            restore_history(cluster, &terminal, (name, new_name), self.at, self.rate).await
+        }))?;
+        let report = HistoryReport { bucket: new_name, restored, seconds: began.elapsed().as_secs_f64() };
+        Ok(output::show(format, &report, |HistoryReport { bucket, restored, seconds }| {
+            let Totals { records, corrected_keys, expired_values, .. } = restored.totals;
+            let mut text = output::wrapped(&format!(
+                "Restored {} as it was at {} into {bucket}: copied {}, and undid the changes of {}, in {seconds:.1} s.",
+                restored.source,
+                times::show(restored.instant_ms),
+                output::counted(records, "key"),
+                output::counted(corrected_keys, "key"),
+            ));
+            if expired_values > 0 {
+                text +=
+                    &format!("\nLeft out {} whose time to live has ended.", output::counted(expired_values, "value"));
+            }
+            text
+        })?)
+    }
+
+    fn restore_from_backup(&self, location: &Location, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let options = RestoreOptions {
             rate: self.rate,
             resumes: self.resume,
@@ -64,8 +123,17 @@ impl Restore {
             has_users: !self.without_users,
         };
         let report = connection::block_on(async {
-            let (began, repository) = (Instant::now(), self.location.open(false)?);
-            let manifest = repository.finished(self.backup.as_deref()).await?;
+            let (began, repository) = (Instant::now(), location.open(false)?);
+            let mut manifest = restore_point(&repository, self.backup.as_deref(), self.at).await?;
+            let bucket = manifest.buckets.iter().find(|bucket| Some(&bucket.name) == self.bucket.as_ref());
+            match bucket {
+                Some(bucket) if manifest.is_at_instant(bucket.id) => manifest.may_split_transactions = false,
+                Some(bucket) if self.at.is_some() => {
+                    return Err(BackupError::NotAtInstant { backup: manifest.id, bucket: bucket.name.clone() }.into());
+                }
+                Some(_) => manifest.instant = None,
+                None => manifest.instant_note().iter().for_each(|note| output::note(&output::wrapped(note))),
+            }
             if let Some(warning) = manifest.transaction_warning() {
                 output::note(&output::wrapped(&warning));
             }

@@ -89,8 +89,11 @@ impl Salvage {
             Some(name) => vec![policy(&client, name).await?],
             None => client.buckets().await?,
         };
+        let mut deleted = client.ask(&MetadataExport {}).await?.deleted;
+        // The lost store may still know such a bucket by a name that another bucket has now.
+        deleted.extend(client.buckets().await?.iter().filter(|bucket| bucket.is_deleted()).map(|bucket| bucket.id));
         Ok(Offers {
-            deleted: client.ask(&MetadataExport {}).await?.deleted,
+            deleted,
             owners: u8::try_from(client.ring().await?.members.len()).unwrap_or(u8::MAX),
             client,
             buckets,
@@ -139,7 +142,8 @@ impl Salvage {
         // Skip internal keys: a transaction record means nothing without its intents, the indexer rebuilds the index
         // entries of salvaged items, and clients load their scripts again.
         let is_derived = bucket.holds_transactions() || bucket.holds_indexes() || bucket.name == SCRIPTS_BUCKET;
-        if is_derived || is_indexer_position(&bucket.name, &key) {
+        // A segment of a history can't be put back among later ones.
+        if is_derived || bucket.holds_history() || is_indexer_position(&bucket.name, &key) {
             return None;
         }
         let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);

@@ -92,14 +92,14 @@ impl Watch {
     }
 }
 
-fn stored_cursor(path: &Path) -> io::Result<Bytes> {
+pub(super) fn stored_cursor(path: &Path) -> io::Result<Bytes> {
     match std::fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Bytes::new()),
         text => tokens::from_base64(&text?).map_err(io::Error::other),
     }
 }
 
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
     move |cause| Failure::File { action, path: path.into(), cause }
 }
 

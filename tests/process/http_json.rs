@@ -51,6 +51,53 @@ impl Api {
 }
 
 #[tokio::test]
+async fn a_history_is_read_page_by_page_and_outlives_its_bucket() {
+    let cluster = Cluster::start().await;
+    let api = Api::with_bucket(&cluster, r#"{"name":"o","linearizable":true,"history":"7d","quota":"1GiB"}"#).await;
+    for (key, value) in [("7", r#"{"paid": false}"#), ("8", "other"), ("7", "paid")] {
+        api.ok(&format!("PUT /v1/buckets/o/keys/{key}?replace=true"), value).await;
+    }
+    api.ok("DELETE /v1/buckets/o/keys/7", "").await;
+    let (mut changes, mut cursor) = (Vec::new(), String::new());
+    let read = async {
+        while changes.len() < 3 {
+            let line = format!("GET /v1/buckets/o/history?key=7&since=1h&limit=1&format=json&cursor={cursor}");
+            let page = api.ok(&line, "").await;
+            changes.extend(page["changes"].as_array().unwrap().clone());
+            cursor = page["cursor"].as_str().unwrap().to_owned();
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), read).await.unwrap();
+    let [created, paid, deleted] = &changes[..] else { panic!("{changes:?}") };
+    assert_eq!((&created["old"], &created["new"]["json"]), (&Value::Null, &json!({"paid": false})));
+    assert_eq!((&paid["old"], &paid["new"]["text"]), (&created["new"], &json!("paid")));
+    assert_eq!((&deleted["old"], &deleted["new"], &deleted["cause"]), (&paid["new"], &Value::Null, &json!("write")));
+    assert_eq!(api.ok("GET /v1/buckets/o/history?since=2100-01-01T00:00:00Z", "").await["changes"], json!([]));
+    api.refused("GET /v1/buckets/o/history?since=yesterday", "", "10m").await;
+
+    api.ok("POST /api/v1/buckets/o/truncate", "{}").await;
+    let resume = async |bucket: &str| api.send(&format!("GET /v1/buckets/{bucket}/history?cursor={cursor}"), "").await;
+    assert_eq!(resume("o").await.problem(), "410 NotInHistory");
+    let restorable = async || {
+        let listed = api.ok("GET /api/v1/buckets", "").await;
+        listed.as_array().unwrap().iter().find(|own| own["restorable_until_ms"].is_u64()).cloned()
+    };
+    let listed = restorable().await.unwrap();
+    let deleted_ms = listed["bucket"]["deletion"]["time_ms"].as_u64().unwrap();
+    assert_eq!(listed["restorable_until_ms"], deleted_ms + 7 * 86_400_000);
+    let name = listed["bucket"]["name"].as_str().unwrap();
+    assert_eq!(resume(name).await.status, 200);
+    let metrics = String::from_utf8_lossy(&api.send("GET /metrics", "").await.body).into_owned();
+    let quota = metrics.lines().find(|line| line.starts_with("cartwheel_bucket_quota_bytes") && line.contains(name));
+    assert!(quota.unwrap().ends_with(" 0"), "{quota:?}");
+    api.ok(&format!("POST /api/v1/buckets/{name}/delete"), "{}").await;
+    assert_eq!(restorable().await, None);
+
+    api.ok("POST /api/v1/buckets/o/update", r#"{"history":"off"}"#).await;
+    assert_eq!(api.send("GET /v1/buckets/o/history", "").await.problem(), "410 NotInHistory");
+}
+
+#[tokio::test]
 async fn json_goes_in_and_comes_out_as_json() {
     let cluster = Cluster::start().await;
     let api = Api::with_bucket(&cluster, r#"{"name":"o","linearizable":true,"partitioned":true,"feed":true}"#).await;

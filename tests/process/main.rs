@@ -36,6 +36,7 @@ mod force_remove;
 mod former_users;
 mod frozen;
 mod full_disk;
+mod history;
 mod http;
 mod http_api;
 mod http_contexts;

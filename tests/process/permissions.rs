@@ -12,6 +12,7 @@ use cartwheel::message::client::{
     ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, SlowRequest, SlowRequests,
     SlowRequestsDescription, Transact, TransactItem, Watch,
 };
+use cartwheel::message::client::{HistoryClose, HistoryRead};
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Message, Path, Sender, TABLE, decode_value, encode};
 use cartwheel_client::{BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit};
@@ -34,6 +35,7 @@ fn first_user_of_message(name: &str) -> &'static str {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
         | "BucketSizes" | "Survey" | "Ping" | "SlowRequests" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
+        "HistoryRead" | "HistoryClose" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
         // The role is that of the extension's request, and these nodes have no extension.
         "AskExtension" => "monitor",
@@ -112,6 +114,8 @@ fn body_of(name: &str) -> Bytes {
 
 fn body_without_key(name: &str) -> Bytes {
     match name {
+        "HistoryRead" => encode(&HistoryRead { bucket: "default".to_owned(), ..HistoryRead::default() }),
+        "HistoryClose" => encode(&HistoryClose { buckets: vec!["default".to_owned()], backed_up_ms: 0 }),
         "Watch" => encode(&Watch { bucket: "default".to_owned(), ..Watch::default() }),
         "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
         "Query" => encode(&Query { bucket: "default".to_owned(), ..Query::default() }),

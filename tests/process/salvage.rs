@@ -70,12 +70,15 @@ async fn a_salvage_writes_each_value_that_the_cluster_lacks_once() {
     let salvage =
         async |more: &[&str]| run(&[&["salvage", "--config", &config, "--endpoint", &endpoint], more].concat()).await;
     assert!(salvage(&[]).await.failed(3).contains("its node is running"));
+    run(&["bucket", "create", "truncated", "--linearizable", "--history", "1h", "--endpoint", &endpoint]).await.ok();
+    cluster.client_of(3).await.bucket("truncated").put("key", "must not return").await.unwrap();
     let client = diverge(&mut cluster).await;
     assert!(salvage(&["--write"]).await.failed(3).contains("was not force-removed"));
     cluster.start_new_node(None);
     cluster.serves(4).await;
     run_once_down(&["cluster", "replace", "--lost", "3", "4", "--endpoint", &endpoint]).await.ok();
     run(&["cluster", "commit", "--wait", "--endpoint", &endpoint]).await.ok();
+    client.truncate_bucket("truncated").await.unwrap();
 
     assert_eq!(salvage(&["default", "--prefix", "b"]).await.ok(), "default\tboth\t1 present, 1 missing, 0 written\n");
     assert_eq!(salvage(&["--write"]).await.ok().matches("1 written").count(), 3);
