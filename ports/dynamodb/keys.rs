@@ -188,6 +188,8 @@ pub mod tests {
             revision: 1,
             is_protected: false,
             ttl_delay_ms: 0,
+            stream: None,
+            is_history_for_stream: false,
             settings: String::new(),
         }
     }

@@ -9,6 +9,7 @@
 
 mod authentication;
 mod errors;
+mod history;
 mod index_entries;
 mod index_page;
 mod indexer;

@@ -7,12 +7,14 @@ use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketKey, Get, GetSnapshot, Got, Put, RequestError};
 use cartwheel::table::TableSchema;
 use cartwheel_dynamodb_api::{
-    Access, ClientToken, Error, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants,
+    Access, Changes, ClientToken, ClosedLog, Error, Position, Read, Store, StoredItem, Table, TableSize, Tags,
+    Transacted, Wants,
 };
 use cartwheel_items::{Item, ItemWrite, WriteOutcome};
 use tokio::time::timeout;
 
 use crate::errors::{not_found, translated};
+use crate::history;
 use crate::invocation::Invocation;
 use crate::reads::Reader;
 use crate::session::{self, DEFAULT_TIMEOUT, Session};
@@ -66,9 +68,12 @@ impl Store for ClusterStore<'_> {
         }
     }
 
-    async fn table_names(&self) -> Result<Vec<String>, Error> {
-        let ring = self.session.gateway.ring();
-        Ok(ring.buckets().filter(|bucket| bucket.table.is_some()).map(|bucket| bucket.name.clone()).collect())
+    fn tables(&self) -> Vec<Table> {
+        self.session.gateway.ring().buckets().filter_map(|bucket| table_of(bucket)).collect()
+    }
+
+    async fn refresh_tables(&self) -> Result<(), Error> {
+        session::read(async || self.session.gateway.newest_ring().await).await.map(drop).map_err(translated)
     }
 
     async fn create_table(&self, name: &str, schema: TableSchema) -> Result<Option<Table>, Error> {
@@ -85,6 +90,22 @@ impl Store for ClusterStore<'_> {
 
     async fn delete_table(&self, table: &Table) -> Result<(), Error> {
         tables::delete(&self.session, table, self.invocation.command()).await.map_err(translated)
+    }
+
+    async fn keep_history(&self, table: &Table, history_ms: u64) -> Result<(), Error> {
+        tables::keep_history(&self.session, table, history_ms, self.invocation.command()).await.map_err(translated)
+    }
+
+    async fn close_history(&self, table: &Table) -> Result<ClosedLog, Error> {
+        history::close(&self.session, table).await
+    }
+
+    fn history_cursor(&self, table: &Table, position: Position) -> Result<Vec<u8>, Error> {
+        history::cursor(&self.session, table, position)
+    }
+
+    async fn read_history(&self, table: &Table, cursor: &[u8], limit: u32) -> Result<Changes, Error> {
+        history::read(&self.session, table, cursor, limit).await
     }
 
     fn has_changed_a_table(&self) -> bool {
@@ -121,7 +142,8 @@ impl Store for ClusterStore<'_> {
 
     async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error> {
         let gateway = self.session.gateway;
-        let bucket = gateway.ring().bucket_of(BucketId(read.table.id)).cloned().ok_or_else(not_found)?;
+        let bucket = gateway.ring().bucket_of(BucketId(read.table.id)).cloned();
+        let bucket = bucket.filter(|bucket| !bucket.is_deleted()).ok_or_else(not_found)?;
         // The pages of the table itself count for its rate limit anyway.
         if read.index.is_some_and(|index| index.is_global) {
             gateway.take_token(&bucket).map_err(translated)?;

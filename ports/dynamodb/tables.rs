@@ -7,20 +7,29 @@ use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
-use cartwheel::message::client::{BucketChange, BucketCreate, BucketEdit, Condition, Operation, RequestError, Store};
+use cartwheel::message::client::{
+    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Condition, Operation, RequestError, Store,
+};
 use cartwheel::ring::Ring;
 use cartwheel::table::TableSchema;
 use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
 
 use crate::errors::{not_found, translated, undecodable};
+use crate::history;
 use crate::session::{self, DEFAULT_TIMEOUT, Session};
 
 /// The most tries of a change that loses its compare-and-set to concurrent changes.
 const TRIES_MAX: usize = 16;
 
+/// The schema of a bucket, unless the bucket is no table, or is deleted and only kept for a restore.
+pub fn schema_of(bucket: &Bucket) -> Option<&Arc<TableSchema>> {
+    bucket.table.as_ref().filter(|_| !bucket.is_deleted())
+}
+
 pub fn table_of(bucket: &Bucket) -> Option<Table> {
-    Some(Table { name: bucket.name.clone(), id: bucket.id.0, schema: Arc::clone(bucket.table.as_ref()?) })
+    let schema = Arc::clone(schema_of(bucket)?);
+    Some(Table { name: bucket.name.clone(), id: bucket.id.0, schema, history_ms: bucket.history_ms })
 }
 
 /// `None` if a bucket has the name. `request` is the id of the command.
@@ -58,7 +67,15 @@ pub async fn update(
         if has_applied(&ring, request) {
             return Ok(current);
         }
-        match revise(session, &current, change(&current.schema)?, request).await {
+        let mut next = change(&current.schema)?;
+        // All writes that were acknowledged before this call are before the segment, and all later writes are not.
+        if next.stream != current.schema.stream
+            && current.history_ms > 0
+            && let Some(stream) = &mut next.stream
+        {
+            stream.switch_at(history::close(session, &current).await?.end);
+        }
+        match revise(session, &current, next, request).await {
             Err(RequestError::ConditionFailed { .. }) => {}
             revised => return revised.map_err(translated),
         }
@@ -86,6 +103,20 @@ pub async fn revise(
     let schema = Arc::new(next);
     edit(session, table, BucketEdit::Schema(Arc::clone(&schema)), request).await?;
     Ok(Table { schema, ..table.clone() })
+}
+
+pub async fn keep_history(
+    session: &Session<'_>,
+    table: &Table,
+    history_ms: u64,
+    request: u64,
+) -> Result<(), RequestError> {
+    let update = BucketUpdate { history_ms: Some(history_ms), ..BucketUpdate::default() };
+    match edit(session, table, BucketEdit::Update(update), request).await {
+        // The history is on, but a member is silent. Until it knows of the history, no time can be restored.
+        Err(RequestError::LayoutUndecided { .. }) if has_applied(&session.gateway.ring(), request) => Ok(()),
+        edited => edited,
+    }
 }
 
 pub async fn delete(session: &Session<'_>, table: &Table, request: u64) -> Result<(), RequestError> {

@@ -28,6 +28,7 @@ use crate::keys::item_key;
 use crate::retries;
 use crate::rules::ItemOutcome;
 use crate::session::{DEFAULT_TIMEOUT, Session};
+use crate::tables::schema_of;
 
 /// How long a reply waits for index entries. The indexer writes those that are left.
 const ENTRIES_TIME: Duration = Duration::from_secs(1);
@@ -253,7 +254,7 @@ impl IndexUpdate {
         let Some(bucket) = ring.bucket_of(table) else {
             return Ok(());
         };
-        let Some(schema) = &bucket.table else {
+        let Some(schema) = schema_of(bucket) else {
             return Ok(());
         };
         let entries = IndexEntries::new(session, bucket, schema);

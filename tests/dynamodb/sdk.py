@@ -22,8 +22,13 @@ def url_of(cluster, node=1):
     return f"http://{host}:{int(port) + 4}"
 
 
-def connect(url, **options):
-    return boto3.client("dynamodb", endpoint_url=url, **options)
+def connect(url, service="dynamodb", **options):
+    return boto3.client(service, endpoint_url=url, **options)
+
+
+def stream_of(view="NEW_AND_OLD_IMAGES"):
+    """The parameter of CreateTable and UpdateTable that enables a stream."""
+    return {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": view}}
 
 
 def new_name():

@@ -27,6 +27,7 @@ from sdk import (
     query_index,
     refused,
     scan,
+    stream_of,
     url_of,
 )
 
@@ -52,10 +53,9 @@ class TlsNode(LocalCluster):
         variables = dict(re.findall(r"(AWS_\w+)=(\S+)", self.run("user", "add-access-key", user)))
         return Credentials(variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"])
 
-    def client(self, key):
-        return connect(
-            self.url, verify=self.authority, aws_access_key_id=key.access_key, aws_secret_access_key=key.secret_key
-        )
+    def client(self, key, service="dynamodb"):
+        secrets = {"aws_access_key_id": key.access_key, "aws_secret_access_key": key.secret_key}
+        return connect(self.url, service, verify=self.authority, **secrets)
 
 
 @pytest.fixture(scope="module")
@@ -118,6 +118,7 @@ def calls_by_least_role(client, table, arn):
     key = {"TableName": table, "Key": item("a")}
     check = key | {"ConditionExpression": "attribute_not_exists(absent)"}
     expiry = {"Enabled": True, "AttributeName": "expires"}
+    recovery = {"PointInTimeRecoveryEnabled": True}
     return {
         None: [client.list_tables],
         "read": [
@@ -131,6 +132,7 @@ def calls_by_least_role(client, table, arn):
             lambda: client.describe_table(TableName=table),
             lambda: client.describe_time_to_live(TableName=table),
             lambda: client.list_tags_of_resource(ResourceArn=arn),
+            lambda: client.describe_continuous_backups(TableName=table),
         ],
         "write": [
             lambda: put(client, table, item("b", color="red")),
@@ -144,6 +146,8 @@ def calls_by_least_role(client, table, arn):
             lambda: client.untag_resource(ResourceArn=arn, TagKeys=["team"]),
             lambda: client.update_time_to_live(TableName=table, TimeToLiveSpecification=expiry),
             lambda: client.update_table(TableName=table, DeletionProtectionEnabled=False),
+            lambda: client.update_continuous_backups(TableName=table, PointInTimeRecoverySpecification=recovery),
+            lambda: client.update_table(TableName=table, **stream_of()),
             lambda: client.delete_table(TableName=table),
         ],
     }
@@ -161,6 +165,25 @@ def test_a_role_allows_its_operations_and_no_others(node, admin, orders, role):
             expected = "AccessDeniedException"
     with refused("AccessDeniedException"):
         create_table(client)
+
+
+@pytest.mark.parametrize(("role", "expected"), [(None, "AccessDeniedException"), ("read", None)])
+def test_a_stream_needs_the_role_read_on_its_table_also_with_the_iterator_of_another_user(
+    node, admin, admin_key, orders, role, expected
+):
+    table, admins = create_table(admin, **stream_of()), node.client(admin_key, "dynamodbstreams")
+    arn = admin.describe_table(TableName=table)["Table"]["LatestStreamArn"]
+    (shard,) = admins.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]
+    start = {"StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
+    iterator = admins.get_shard_iterator(**start)["ShardIterator"]
+    streams = node.client(node.add_key(node.add_user({table if role else orders: "read"})), "dynamodbstreams")
+    calls = [
+        lambda: streams.list_streams(TableName=table),
+        lambda: streams.describe_stream(StreamArn=arn),
+        lambda: streams.get_shard_iterator(**start),
+        lambda: streams.get_records(ShardIterator=iterator),
+    ]
+    assert [error_of(call) for call in calls] == [expected] * len(calls)
 
 
 def test_a_batch_or_a_transaction_needs_a_role_on_each_of_its_tables(node, admin, orders):

@@ -10,7 +10,6 @@ import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-import boto3
 import pytest
 from cartwheel_client.testing import LocalCluster
 
@@ -404,12 +403,6 @@ def test_a_name_in_use_says_whether_a_table_or_another_bucket_has_it(client, tab
         create_table(client, "default")
 
 
-def test_streams_and_partiql_are_refused_by_name(cluster, client):
+def test_partiql_is_refused_by_name(client):
     with refused("UnknownOperationException", "ExecuteStatement"):
         client.execute_statement(Statement="SELECT * FROM orders")
-    with refused("UnknownOperationException", "ListStreams"):
-        boto3.client("dynamodbstreams", endpoint_url=url_of(cluster)).list_streams()
-    with refused("ValidationException", "Stream"):
-        create_table(client, "streamed", StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"})
-    with refused("ResourceNotFoundException"):
-        client.describe_table(TableName="streamed")

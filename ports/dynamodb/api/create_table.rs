@@ -1,7 +1,7 @@
 //! `CreateTable`.
 
 use cartwheel_items::Json;
-use cartwheel_wire::table::{KeyAttribute, TableSchema};
+use cartwheel_wire::table::{KeyAttribute, TableSchema, TableStream};
 
 use crate::constraints::{Member, Violations};
 use crate::description::describe;
@@ -11,7 +11,7 @@ use crate::key_definitions::{
     read_attributes, show_names,
 };
 use crate::reply::reply_with;
-use crate::settings::{BillingMode, NO_UNITS_ON_DEMAND, Options, Settings};
+use crate::settings::{BillingMode, NO_UNITS_ON_DEMAND, Options, Settings, StreamChange};
 use crate::store::{Store, TableSize};
 use crate::{table_names, tags};
 
@@ -24,8 +24,7 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     violations.check()?;
     let schema = read_schema(store, root)?;
     let tags = tags::read(request)?;
-    let stream = request.get("StreamSpecification");
-    if stream.has("StreamViewType") {
+    if schema.stream.is_none() && request.get("StreamSpecification").has("StreamViewType") {
         return Err(Error::parameter(
             "Table is being created with a stream disabled, UpdateViewType should not be specified",
         ));
@@ -61,7 +60,12 @@ fn read_schema(store: &impl Store, root: Member) -> Result<TableSchema, Error> {
         is_protected: options.is_protected == Some(true),
         ttl_delay_ms: 0,
         settings: String::new(),
+        stream: None,
+        is_history_for_stream: false,
     };
+    if let StreamChange::Enable(view) = options.stream {
+        schema.stream = Some(TableStream::new(view, schema.created_ms, None));
+    }
     for definition in locals.iter().chain(&globals) {
         let index = definition.resolve(&attributes, &schema.key)?;
         if schema.index(&index.name).is_some() {

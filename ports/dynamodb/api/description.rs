@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::key_definitions::key_attributes;
 use crate::settings::{ON_DEMAND, PROVISIONED, Settings, Throughput, Units, WARM};
 use crate::store::{Store, Table, TableSize};
-use crate::table_names;
+use crate::{stream_names, table_names};
 
 /// What DynamoDB reports for a new on-demand table.
 const DEFAULT_WARM: Units = [12_000, 4_000];
@@ -41,6 +41,14 @@ pub fn describe(store: &impl Store, table: &Table, size: TableSize) -> Value {
     if settings.is_encrypted == Some(true) && store.has_encrypted_volume() {
         description["SSEDescription"] = json!({"Status": "ENABLED"});
     }
+    if let Some(stream) = &schema.stream {
+        description["LatestStreamArn"] = json!(stream_names::arn(store, table, stream));
+        description["LatestStreamLabel"] = json!(stream_names::label(stream));
+        if stream.is_enabled() {
+            let view = stream_names::view_name(stream.view);
+            description["StreamSpecification"] = json!({"StreamEnabled": true, "StreamViewType": view});
+        }
+    }
     for (member, is_global) in [("GlobalSecondaryIndexes", true), ("LocalSecondaryIndexes", false)] {
         let mut indexes = schema.indexes.iter().filter(|index| index.is_global == is_global).peekable();
         if indexes.peek().is_some() {
@@ -54,7 +62,7 @@ fn describe_attribute(attribute: &KeyAttribute) -> Value {
     json!({"AttributeName": attribute.name, "AttributeType": key_type_name(attribute.key_type)})
 }
 
-fn describe_key(key: &KeySchema) -> Value {
+pub fn describe_key(key: &KeySchema) -> Value {
     let roles = key.attributes().zip(["HASH", "RANGE"]);
     roles.map(|(attribute, role)| json!({"AttributeName": attribute.name, "KeyType": role})).collect()
 }

@@ -30,6 +30,7 @@ pub enum ErrorName {
     TransactionConflict,
     TransactionInProgress,
     IdempotentParameterMismatch,
+    TrimmedDataAccess,
 }
 
 impl ErrorName {
@@ -58,6 +59,7 @@ impl ErrorName {
             Self::TransactionConflict => "TransactionConflictException",
             Self::TransactionInProgress => "TransactionInProgressException",
             Self::IdempotentParameterMismatch => "IdempotentParameterMismatchException",
+            Self::TrimmedDataAccess => "TrimmedDataAccessException",
         }
     }
 

@@ -3,6 +3,7 @@
 //! A request is checked in full before the store changes anything. The messages are DynamoDB's, with their
 //! misspellings, since programs match them.
 
+mod backups;
 mod batches;
 mod capacity;
 mod constraints;
@@ -20,6 +21,9 @@ mod reply;
 mod settings;
 mod single_items;
 mod store;
+mod stream_names;
+mod stream_records;
+mod streams;
 mod table_names;
 mod tables;
 mod tags;
@@ -31,4 +35,7 @@ mod update_table;
 pub use error::{Error, ErrorName};
 pub use operations::{OPERATIONS, Operation, run};
 pub use page::MAX_PAGE_BYTES;
-pub use store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants};
+pub use store::{
+    Access, Changes, ClientToken, ClosedLog, Position, Range, Read, Store, StoredItem, Table, TableSize, Tags,
+    Transacted, Wants,
+};

@@ -9,20 +9,82 @@ use std::task::{Context, Poll, Waker};
 use cartwheel_items::{
     Effect, Item, ItemWrite, WriteOutcome, decode_item, encode_item, has_key, item_size, segment_hash, segment_range,
 };
+use cartwheel_wire::bucket::Bucket;
+use cartwheel_wire::message::client::{BucketUpdate, ChangeCause, KeyChange, Sibling};
 use cartwheel_wire::table::{KeySchema, TableSchema};
 
 use crate::error::{Error, ErrorName};
-use crate::store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants};
+use crate::store::{
+    Access, Changes, ClientToken, ClosedLog, Position, Range, Read, Store, StoredItem, Table, TableSize, Tags,
+    Transacted, Wants,
+};
 
 /// The segment hash, and the bytes of each key attribute.
-type Position = (u32, Vec<Vec<u8>>);
+type Place = (u32, Vec<Vec<u8>>);
+
 struct Stored {
     table: Table,
-    items: BTreeMap<Position, Item>,
+    items: BTreeMap<Place, Item>,
     tags: Tags,
+    history: History,
 }
 
-/// Nothing in it expires.
+/// Only a close moves changes to the log, as if the drainer were very slow.
+#[derive(Default)]
+struct History {
+    outboxes: Vec<KeyChange>,
+    /// From segment 1.
+    segments: Vec<Vec<KeyChange>>,
+    dropped: u64,
+}
+
+impl History {
+    /// Returns the number after the last segment.
+    fn close(&mut self) -> u64 {
+        let (number, mut segment) = (self.segments.len() as u64 + 1, std::mem::take(&mut self.outboxes));
+        for (index, change) in (0..).zip(&mut segment) {
+            change.position = (number, index);
+        }
+        self.segments.push(segment);
+        number + 1
+    }
+}
+
+impl Stored {
+    /// Changes the table as the cluster changes its policy.
+    fn revise(&mut self, change: impl FnOnce(Bucket) -> Bucket) {
+        let Table { schema, history_ms, .. } = &mut self.table;
+        let next =
+            change(Bucket { table: Some(Arc::clone(schema)), history_ms: *history_ms, ..Bucket::of_all_tables() });
+        *schema = next.table.unwrap_or_else(|| Arc::clone(schema));
+        *history_ms = next.history_ms;
+        if next.history_ms == 0 {
+            self.history = History::default();
+        }
+    }
+
+    fn replace(&mut self, place: Place, new: Option<Item>, cause: ChangeCause) {
+        let encoded = |item: &Item| Sibling { value: encode_item(item).into(), attributes: None, expires_ms: None };
+        if self.table.history_ms > 0 {
+            self.history.outboxes.push(KeyChange {
+                position: (0, 0),
+                time_ms: 0,
+                key: place.1.concat().into(),
+                cause,
+                old: self.items.get(&place).map(encoded),
+                old_version: 0,
+                new: new.as_ref().map(encoded),
+                new_version: 0,
+            });
+        }
+        match new {
+            Some(item) => self.items.insert(place, item),
+            None => self.items.remove(&place),
+        };
+    }
+}
+
+/// Nothing in it expires by itself.
 #[derive(Default)]
 pub struct MemoryStore {
     tables: RefCell<BTreeMap<String, Stored>>,
@@ -32,7 +94,7 @@ pub struct MemoryStore {
     pub failures: RefCell<Vec<ErrorName>>,
 }
 
-fn position(item: &Item, key: &KeySchema) -> Position {
+fn position(item: &Item, key: &KeySchema) -> Place {
     let parts = key.attributes().filter_map(|attribute| Some(item.get(&attribute.name)?.key_bytes()?.into_owned()));
     (item.get(&key.partition.name).map_or(0, segment_hash), parts.collect())
 }
@@ -67,6 +129,26 @@ impl MemoryStore {
                 index.is_backfilling = false;
             }
         }
+    }
+
+    pub fn expire_items(&self) {
+        for stored in self.tables.borrow_mut().values_mut() {
+            for place in Vec::from_iter(stored.items.keys().cloned()) {
+                stored.replace(place, None, ChangeCause::Expiry);
+            }
+        }
+    }
+
+    /// Ends the retention of all segments so far.
+    pub fn drop_segments(&self) {
+        for stored in self.tables.borrow_mut().values_mut() {
+            stored.history.dropped = stored.history.segments.len() as u64;
+        }
+    }
+
+    /// The number of segments that were written.
+    pub fn segments(&self) -> usize {
+        self.tables.borrow().values().map(|stored| stored.history.segments.len()).sum()
     }
 
     fn with<T>(&self, table: &Table, action: impl FnOnce(&mut Stored) -> T) -> Result<T, Error> {
@@ -111,10 +193,10 @@ impl MemoryStore {
         let key = position(write.key(), &table.schema.key);
         match effect {
             Effect::Keep => Ok(()),
-            Effect::Delete => self.with(table, |stored| _ = stored.items.remove(&key)),
+            Effect::Delete => self.with(table, |stored| stored.replace(key, None, ChangeCause::Write)),
             Effect::Store(item) => {
                 let item = decode_item(&encode_item(&item)).map_err(|_| broken("item"))?;
-                self.with(table, |stored| _ = stored.items.insert(key, item))
+                self.with(table, |stored| stored.replace(key, Some(item), ChangeCause::Write))
             }
         }
     }
@@ -141,8 +223,12 @@ impl Store for MemoryStore {
         Ok(self.tables.borrow().get(name).map(|stored| stored.table.clone()))
     }
 
-    async fn table_names(&self) -> Result<Vec<String>, Error> {
-        Ok(self.tables.borrow().keys().cloned().collect())
+    fn tables(&self) -> Vec<Table> {
+        self.tables.borrow().values().map(|stored| stored.table.clone()).collect()
+    }
+
+    async fn refresh_tables(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     async fn create_table(&self, name: &str, schema: TableSchema) -> Result<Option<Table>, Error> {
@@ -150,8 +236,11 @@ impl Store for MemoryStore {
         if tables.contains_key(name) {
             return Ok(None);
         }
-        let table = Table { name: name.to_owned(), id: self.next_id(), schema: self.numbered(schema) };
-        tables.insert(name.to_owned(), Stored { table: table.clone(), items: BTreeMap::new(), tags: Tags::new() });
+        let table = Table { name: name.to_owned(), id: self.next_id(), schema: self.numbered(schema), history_ms: 0 };
+        let mut stored = Stored { table, items: BTreeMap::new(), tags: Tags::new(), history: History::default() };
+        stored.revise(Bucket::with_history_for_stream);
+        let table = stored.table.clone();
+        tables.insert(name.to_owned(), stored);
         Ok(Some(table))
     }
 
@@ -161,7 +250,14 @@ impl Store for MemoryStore {
         change: impl Fn(&TableSchema) -> Result<TableSchema, Error>,
     ) -> Result<Table, Error> {
         self.with(table, |stored| {
-            stored.table.schema = self.numbered(change(&stored.table.schema)?);
+            let mut next = change(&stored.table.schema)?;
+            if next.stream != stored.table.schema.stream
+                && stored.table.history_ms > 0
+                && let Some(stream) = &mut next.stream
+            {
+                stream.switch_at(stored.history.close());
+            }
+            stored.revise(|bucket| bucket.with_schema(self.numbered(next)).with_history_for_stream());
             Ok(stored.table.clone())
         })?
     }
@@ -169,6 +265,35 @@ impl Store for MemoryStore {
     async fn delete_table(&self, table: &Table) -> Result<(), Error> {
         self.tables.borrow_mut().remove(&table.name);
         Ok(())
+    }
+
+    async fn keep_history(&self, table: &Table, history_ms: u64) -> Result<(), Error> {
+        let update = BucketUpdate { history_ms: Some(history_ms), ..BucketUpdate::default() };
+        self.with(table, |stored| stored.revise(|bucket| update.applied_to(&bucket)))
+    }
+
+    async fn close_history(&self, table: &Table) -> Result<ClosedLog, Error> {
+        self.with(table, |stored| ClosedLog { restorable_ms: Some((0, 0)), end: stored.history.close() })
+    }
+
+    fn history_cursor(&self, _: &Table, position: Position) -> Result<Vec<u8>, Error> {
+        serde_json::to_vec(&position).map_err(|_| broken("cursor"))
+    }
+
+    async fn read_history(&self, table: &Table, cursor: &[u8], limit: u32) -> Result<Changes, Error> {
+        self.with(table, |Stored { history, .. }| {
+            let first = (history.dropped + 1, 0);
+            let start = if cursor.is_empty() { Ok(first) } else { serde_json::from_slice::<Position>(cursor) };
+            let start = start.map_err(|_| Error::invalid("Invalid ShardIterator"))?;
+            if start < first {
+                return Err(Error::new(ErrorName::TrimmedDataAccess, "The cursor is behind the retention"));
+            }
+            let mut rest = history.segments.iter().flatten().filter(|change| change.position >= start);
+            let changes = Vec::from_iter(rest.by_ref().take(limit as usize).cloned());
+            let left = rest.next().map(|change| change.position);
+            let next = left.unwrap_or((history.segments.len() as u64 + 1, 0));
+            Ok(Changes { changes, cursor: self.history_cursor(table, next)?, next, is_caught_up: left.is_none() })
+        })?
     }
 
     fn has_changed_a_table(&self) -> bool {

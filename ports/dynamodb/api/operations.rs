@@ -5,7 +5,7 @@ use cartwheel_items::{Document, Invalid, echo};
 use crate::error::{Error, ErrorName};
 use crate::expressions::Verb;
 use crate::store::Store;
-use crate::{batches, create_table, page, single_items, tables, tags, transactions, update_table};
+use crate::{backups, batches, create_table, page, single_items, streams, tables, tags, transactions, update_table};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
@@ -45,7 +45,7 @@ pub const OPERATIONS: &[Operation] = &[
     refused("DescribeImport"),
     supported("DescribeKinesisStreamingDestination"),
     supported("DescribeLimits"),
-    refused("DescribeStream"),
+    supported("DescribeStream"),
     supported("DescribeTable"),
     refused("DescribeTableReplicaAutoScaling"),
     supported("DescribeTimeToLive"),
@@ -55,9 +55,9 @@ pub const OPERATIONS: &[Operation] = &[
     refused("ExecuteTransaction"),
     refused("ExportTableToPointInTime"),
     supported("GetItem"),
-    refused("GetRecords"),
+    supported("GetRecords"),
     refused("GetResourcePolicy"),
-    refused("GetShardIterator"),
+    supported("GetShardIterator"),
     refused("ImportTable"),
     refused("ListBackups"),
     refused("ListBulkOperations"),
@@ -65,7 +65,7 @@ pub const OPERATIONS: &[Operation] = &[
     refused("ListExports"),
     refused("ListGlobalTables"),
     refused("ListImports"),
-    refused("ListStreams"),
+    supported("ListStreams"),
     supported("ListTables"),
     supported("ListTagsOfResource"),
     supported("PutItem"),
@@ -80,7 +80,7 @@ pub const OPERATIONS: &[Operation] = &[
     supported("TransactGetItems"),
     supported("TransactWriteItems"),
     supported("UntagResource"),
-    refused("UpdateContinuousBackups"),
+    supported("UpdateContinuousBackups"),
     refused("UpdateContributorInsights"),
     refused("UpdateGlobalTable"),
     refused("UpdateGlobalTableSettings"),
@@ -122,7 +122,13 @@ pub async fn run(store: &impl Store, operation: &str, body: &[u8]) -> Result<Vec
         "ListTables" => Box::pin(tables::list(store, request)).await,
         "DescribeTimeToLive" => Box::pin(tables::describe_ttl(store, request)).await,
         "UpdateTimeToLive" => Box::pin(tables::update_ttl(store, request)).await,
-        "DescribeContinuousBackups" => Box::pin(tables::describe_backups(store, request)).await,
+        "DescribeContinuousBackups" => Box::pin(backups::describe(store, request)).await,
+        "UpdateContinuousBackups" => Box::pin(backups::update(store, request)).await,
+        "RestoreTableToPointInTime" => Err(backups::refuse_restore(request)),
+        "ListStreams" => Box::pin(streams::list(store, request)).await,
+        "DescribeStream" => Box::pin(streams::describe(store, request)).await,
+        "GetShardIterator" => Box::pin(streams::get_iterator(store, request)).await,
+        "GetRecords" => Box::pin(streams::get_records(store, request)).await,
         "DescribeKinesisStreamingDestination" => Box::pin(tables::describe_kinesis(store, request)).await,
         "TagResource" => Box::pin(tags::add(store, request)).await,
         "UntagResource" => Box::pin(tags::remove(store, request)).await,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use cartwheel_items::Json;
-use cartwheel_wire::table::TableSchema;
+use cartwheel_wire::table::{StreamView, TableSchema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::constraints::{Member, Violations};
 use crate::error::Error;
 use crate::store::Store;
+use crate::stream_names::{VIEWS, view_name};
 
 pub const MAX_UNITS: i64 = 1_000_000_000_000;
 pub const PROVISIONED: [&str; 2] = ["ReadCapacityUnits", "WriteCapacityUnits"];
@@ -121,6 +122,13 @@ pub enum BillingMode {
     OnDemand,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StreamChange {
+    Keep,
+    Enable(StreamView),
+    Disable,
+}
+
 /// The members that `CreateTable` and `UpdateTable` share.
 pub struct Options<'a> {
     pub mode: Option<BillingMode>,
@@ -128,6 +136,7 @@ pub struct Options<'a> {
     pub class: Option<&'a str>,
     pub is_protected: Option<bool>,
     pub is_encrypted: Option<bool>,
+    pub stream: StreamChange,
 }
 
 impl<'a> Options<'a> {
@@ -141,7 +150,21 @@ impl<'a> Options<'a> {
             class: violations.one_of(root.get("TableClass"), &["STANDARD", "STANDARD_INFREQUENT_ACCESS"])?,
             is_protected: root.json.get("DeletionProtectionEnabled").flag()?,
             is_encrypted,
+            stream: read_stream(root.get("StreamSpecification"), violations)?,
         })
+    }
+}
+
+fn read_stream(specification: Member, violations: &mut Violations) -> Result<StreamChange, Error> {
+    let is_enabled = specification.json.object()?.get("StreamEnabled").flag()?;
+    let name = violations.one_of(specification.get("StreamViewType"), &VIEWS.map(view_name))?;
+    match (is_enabled, VIEWS.into_iter().find(|view| name == Some(view_name(*view)))) {
+        (Some(true), Some(view)) => Ok(StreamChange::Enable(view)),
+        (Some(true), None) if name.is_none() => {
+            Err(Error::parameter("StreamViewType must be specified when StreamEnabled is true"))
+        }
+        (Some(false), _) => Ok(StreamChange::Disable),
+        _ => Ok(StreamChange::Keep),
     }
 }
 
@@ -163,9 +186,6 @@ fn read_encryption(store: &impl Store, request: Json) -> Result<Option<bool>, Er
 
 /// Refuses the features that Cartwheel lacks. Clients rely on their effect, so they can't just be stored and reported.
 fn refuse_unsupported(request: Json) -> Result<(), Error> {
-    if request.get("StreamSpecification").object()?.get("StreamEnabled").flag()? == Some(true) {
-        return Err(Error::unsupported("StreamSpecification", "DynamoDB Streams"));
-    }
     for (member, feature) in [
         ("VectorIndexes", "vector indexes"),
         ("VectorIndexUpdates", "vector indexes"),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel_items::{Item, ItemWrite, SortCondition, Value, WriteOutcome, decode_item};
+use cartwheel_wire::message::client::KeyChange;
 use cartwheel_wire::table::{Index, TableSchema};
 
 use crate::Error;
@@ -14,6 +15,30 @@ pub struct Table {
     /// Differs from the id of each earlier table with this name.
     pub id: u32,
     pub schema: Arc<TableSchema>,
+    /// The retention of the table's history; zero without a history.
+    pub history_ms: u64,
+}
+
+/// The number of a segment of a history, and an index in that segment.
+pub type Position = (u64, u32);
+
+/// A history that has every write which was acknowledged before it was closed.
+#[derive(Clone, Copy, Debug)]
+pub struct ClosedLog {
+    /// The earliest and the latest time that can be restored; `None` until the history has begun.
+    pub restorable_ms: Option<(u64, u64)>,
+    /// The number after the last segment.
+    pub end: u64,
+}
+
+/// A page of a history.
+#[derive(Debug)]
+pub struct Changes {
+    pub changes: Vec<KeyChange>,
+    /// The cursor after the changes, and its position.
+    pub cursor: Vec<u8>,
+    pub next: Position,
+    pub is_caught_up: bool,
 }
 
 /// The role on a table that an operation needs.
@@ -106,14 +131,17 @@ pub trait Store {
     /// Fails if the caller lacks the access, whether or not the table exists.
     async fn table(&self, name: &str, access: Access) -> Result<Option<Table>, Error>;
 
-    /// In byte order.
-    async fn table_names(&self) -> Result<Vec<String>, Error>;
+    /// In the byte order of their names.
+    fn tables(&self) -> Vec<Table>;
+
+    /// Fetches the changes of tables that this node has missed.
+    async fn refresh_tables(&self) -> Result<(), Error>;
 
     /// `None` if the name is taken. The store numbers the indexes.
     async fn create_table(&self, name: &str, schema: TableSchema) -> Result<Option<Table>, Error>;
 
     /// Replaces the schema by what `change` makes of the newest one. The store numbers each index whose number is zero,
-    /// and ends the backfills.
+    /// and ends the backfills. It also sets the segment at which a stream begins or ends with this change.
     async fn update_table(
         &self,
         table: &Table,
@@ -121,6 +149,17 @@ pub trait Store {
     ) -> Result<Table, Error>;
 
     async fn delete_table(&self, table: &Table) -> Result<(), Error>;
+
+    /// Gives a table a history of its own, which outlasts a stream, or changes the retention.
+    async fn keep_history(&self, table: &Table, history_ms: u64) -> Result<(), Error>;
+
+    /// Waits until a table's history has every write that was acknowledged before. This writes a segment.
+    async fn close_history(&self, table: &Table) -> Result<ClosedLog, Error>;
+
+    fn history_cursor(&self, table: &Table, position: Position) -> Result<Vec<u8>, Error>;
+
+    /// An empty cursor reads the oldest changes. Fails with `TrimmedDataAccess` if changes after the cursor are gone.
+    async fn read_history(&self, table: &Table, cursor: &[u8], limit: u32) -> Result<Changes, Error>;
 
     /// Whether an earlier attempt of this call has changed a table, as far as this node knows.
     fn has_changed_a_table(&self) -> bool;

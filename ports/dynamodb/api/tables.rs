@@ -5,7 +5,7 @@ use cartwheel_wire::table::{TableSchema, TimeToLive};
 use serde_json::json;
 
 use crate::constraints::{Member, Violations};
-use crate::error::{Error, ErrorName};
+use crate::error::Error;
 use crate::reply::{Object, reply_with};
 use crate::settings::MAX_UNITS;
 use crate::store::{Access, Store, Table, TableSize};
@@ -51,7 +51,7 @@ pub async fn list(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Erro
     let after = violations.name(root.get("ExclusiveStartTableName"))?;
     let limit = violations.integer(root.get("Limit"), 1..=100)?.unwrap_or(100) as usize;
     violations.check()?;
-    let mut names = store.table_names().await?;
+    let mut names = Vec::from_iter(store.tables().into_iter().map(|table| table.name));
     names.retain(|name| name.as_str() > after);
     let mut reply = Object::default();
     if names.len() > limit {
@@ -94,18 +94,6 @@ pub async fn update_ttl(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>
     };
     store.update_table(&table_names::find(store, name, Access::Admin).await?, change).await?;
     Ok(reply_with("TimeToLiveSpecification", &json!({"AttributeName": attribute, "Enabled": enables})))
-}
-
-pub async fn describe_backups(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error> {
-    let name = table_names::of_table(request)?;
-    if store.table(name, Access::Read).await?.is_none() {
-        return Err(Error::new(ErrorName::TableNotFound, format!("Table not found: {name}")));
-    }
-    let description = json!({
-        "ContinuousBackupsStatus": "DISABLED",
-        "PointInTimeRecoveryDescription": {"PointInTimeRecoveryStatus": "DISABLED"},
-    });
-    Ok(reply_with("ContinuousBackupsDescription", &description))
 }
 
 pub async fn describe_kinesis(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error> {

@@ -3,4 +3,5 @@
 mod expressions;
 mod fixture;
 mod limits;
+mod streams;
 mod tables;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_items::Json;
-use cartwheel_wire::table::{Index, KeyAttribute, TableSchema};
+use cartwheel_wire::table::{Index, KeyAttribute, StreamEnd, TableSchema, TableStream};
 
 use crate::constraints::{Member, Violations};
 use crate::description::describe;
@@ -12,7 +12,7 @@ use crate::key_definitions::{
     IndexDefinition, IndexKind, MAX_LIST, check_index_billing, check_index_limits, key_attributes, read_attributes,
 };
 use crate::reply::reply_with;
-use crate::settings::{BillingMode, NO_UNITS_ON_DEMAND, Options, Settings, Throughput};
+use crate::settings::{BillingMode, NO_UNITS_ON_DEMAND, Options, Settings, StreamChange, Throughput};
 use crate::store::{Access, Store};
 use crate::table_names;
 
@@ -57,7 +57,7 @@ pub async fn run(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
         ));
     }
     let table = table_names::find(store, change.name, Access::Admin).await?;
-    let table = store.update_table(&table, |schema| change.apply(schema.clone())).await?;
+    let table = store.update_table(&table, |schema| change.apply(schema.clone(), store.now_ms())).await?;
     Ok(reply_with("TableDescription", &describe(store, &table, store.size(&table).await)))
 }
 
@@ -99,7 +99,7 @@ fn read_index_changes<'a>(
 }
 
 impl TableChange<'_> {
-    fn apply(&self, mut schema: TableSchema) -> Result<TableSchema, Error> {
+    fn apply(&self, mut schema: TableSchema, now_ms: u64) -> Result<TableSchema, Error> {
         let mut settings = Settings::of(&schema);
         self.change_billing(&mut settings)?;
         for (name, change) in &self.indexes {
@@ -133,7 +133,22 @@ impl TableChange<'_> {
         }
         schema.is_protected = self.options.is_protected.unwrap_or(schema.is_protected);
         schema.settings = settings.encode();
+        schema.stream = self.next_stream(schema.stream, now_ms)?;
         Ok(schema)
+    }
+
+    /// The store sets the segment at which the stream begins or ends.
+    fn next_stream(&self, latest: Option<TableStream>, now_ms: u64) -> Result<Option<TableStream>, Error> {
+        match (self.options.stream, latest.filter(TableStream::is_enabled)) {
+            (StreamChange::Enable(_), Some(_)) => {
+                Err(Error::invalid(format!("Table already has an enabled stream: TableName: {}", self.name)))
+            }
+            (StreamChange::Enable(view), None) => Ok(Some(TableStream::new(view, now_ms, latest))),
+            (StreamChange::Disable, Some(stream)) => {
+                Ok(Some(TableStream { end: Some(StreamEnd { time_ms: now_ms, segment: 0 }), ..stream }))
+            }
+            _ => Ok(latest),
+        }
     }
 
     fn new_index(&self, definition: &IndexDefinition, schema: &TableSchema) -> Result<Index, Error> {

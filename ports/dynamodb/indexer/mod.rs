@@ -22,13 +22,15 @@ use cartwheel_actors::Gateway;
 use cartwheel_actors::node::Starting;
 use cartwheel_actors::runtime::{Clock, Runtime};
 use futures::StreamExt;
-use futures::future::join;
+use futures::future::join3;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 
 use crate::index_entries::IndexEntries;
+use crate::invocation::Invocation;
 use crate::moved_entries::MovedEntries;
 use crate::session::Session;
+use crate::tables::{revise, schema_of, table_of};
 pub use position::is_indexer_position;
 use schedule::Schedule;
 use visit::{IndexerProgress, visit};
@@ -48,6 +50,9 @@ const LAGGING_MAX: usize = 16;
 /// The most entries of moved items that are deleted at once.
 const DELETES_AT_ONCE: usize = 256;
 
+/// How often the node looks whether a disabled stream has expired.
+const STREAM_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Starts the indexer of a node, on a thread of its own. Every node needs one, whether or not it serves the API.
 pub fn start_indexer(runtime: &Runtime, node: &Starting) -> MovedEntries {
     let gateway = node.gateway.with_credits(REQUESTS_MAX);
@@ -59,7 +64,7 @@ pub fn start_indexer(runtime: &Runtime, node: &Starting) -> MovedEntries {
         let (gateway, moved, clock) = (gateway.clone(), moved.clone(), Arc::clone(&clock));
         async move {
             let session = Session::new(&gateway, &moved, gateway.own_caller(), &|| false).as_node();
-            join(run(&session, &*clock), delete_moved_entries(&session)).await;
+            join3(run(&session, &*clock), delete_moved_entries(&session), remove_expired_streams(&session)).await;
         }
     });
     shared
@@ -75,11 +80,40 @@ async fn delete_moved_entries(session: &Session<'_>) {
         }
         for (table, entries) in due {
             if let Some(bucket) = ring.bucket_of(table)
-                && let Some(schema) = &bucket.table
+                && let Some(schema) = schema_of(bucket)
                 && let Err(error) = IndexEntries::new(&session.as_node(), bucket, schema).delete(entries).await
             {
                 tracing::debug!(table = bucket.name, %error, "the indexer has left stale entries to its sweep");
             }
+        }
+    }
+}
+
+/// Removes the disabled streams of this node's tables after their retention, and with each a history that only it needs.
+async fn remove_expired_streams(session: &Session<'_>) {
+    let gateway = session.gateway;
+    loop {
+        let (ring, mut has_disabled) = (gateway.ring(), false);
+        for bucket in ring.buckets() {
+            let Some(stream) = schema_of(bucket).and_then(|schema| schema.stream) else {
+                continue;
+            };
+            has_disabled |= !stream.is_enabled();
+            if stream.has_expired(gateway.time().0)
+                && gateway.is_worker(bucket.id.0 as usize)
+                && let Some(table) = table_of(bucket)
+            {
+                let next = TableSchema { stream: None, ..TableSchema::clone(&table.schema) };
+                let command = Invocation::single(gateway.request_id()).command();
+                if let Err(error) = revise(&session.as_node(), &table, next, command).await {
+                    tracing::debug!(table = table.name, %error, "the indexer will remove an expired stream later");
+                }
+            }
+        }
+        tokio::select! {
+            biased;
+            () = gateway.ring_after(&ring) => {}
+            () = sleep(STREAM_EXPIRY_INTERVAL), if has_disabled => {}
         }
     }
 }
@@ -137,7 +171,7 @@ fn followed(ring: &Ring) -> BTreeMap<BucketId, u32> {
         return tables;
     }
     for bucket in ring.buckets() {
-        if let Some(schema) = &bucket.table
+        if let Some(schema) = schema_of(bucket)
             && schema.needs_feed()
         {
             tables.insert(bucket.id, schema.revision);

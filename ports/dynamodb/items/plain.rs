@@ -150,6 +150,8 @@ mod tests {
             is_protected: false,
             settings: String::new(),
             ttl_delay_ms: 0,
+            stream: None,
+            is_history_for_stream: false,
         };
         decode_any_item(json.as_bytes(), &schema)
     }

@@ -18,14 +18,13 @@ fn exactly_the_unsupported_operations_are_refused_by_name() {
     for operation in OPERATIONS {
         let error = Fixture::new().call(operation.name, json!({})).err().unwrap_or_default();
         let refusal = format!("Cartwheel does not support the operation {}", operation.name);
-        assert_eq!(error["message"] != refusal, operation.is_supported, "{operation:?}");
+        assert_eq!(!error.to_string().contains(&refusal), operation.is_supported, "{operation:?}");
     }
 }
 
 #[test]
 fn features_that_would_have_no_effect_are_refused() {
     let table = Fixture::new();
-    assert_refused(table.call("CreateTable", json!({"StreamSpecification": {"StreamEnabled": true}})), "Streams");
     assert_refused(table.call("UpdateTable", json!({"SSESpecification": {"Enabled": true}})), "encrypted_volume");
     assert_refused(table.call("CreateTable", json!({"VectorIndexes": [{}]})), "vector");
     assert_refused(add_index(&table, &["a", "b", "c"]), "multi-attribute");
