@@ -152,7 +152,7 @@ pub fn with_version(mut response: Response, version: Option<u64>) -> Response {
 fn status_of(error: &RequestError) -> StatusCode {
     match error {
         RequestError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
-        RequestError::StaleCursor { .. } => StatusCode::GONE,
+        RequestError::StaleCursor { .. } | RequestError::NotInHistory { .. } => StatusCode::GONE,
         RequestError::TlsRequired => StatusCode::BAD_REQUEST,
         RequestError::UnknownBucket { .. } => StatusCode::NOT_FOUND,
         RequestError::ValueTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,

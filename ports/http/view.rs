@@ -289,6 +289,8 @@ mod tests {
             is_protected: false,
             settings: String::new(),
             ttl_delay_ms: 0,
+            stream: None,
+            is_history_for_stream: false,
         };
         View { table: Some(Arc::new(schema)) }
     }

@@ -1,6 +1,7 @@
 """DynamoDB tables: keys as attributes, items as plain JSON, and the editor."""
 
 import json
+import re
 import urllib.request
 
 import pytest
@@ -191,7 +192,8 @@ def test_the_changes_of_a_table_have_key_attributes_and_plain_items(table, page)
 def test_the_buckets_of_the_nodes_are_hidden_unless_asked_for(table, page):
     page.goto(f"{table.cluster.url()}/#buckets")
     expect(section(page, "Buckets")).to_contain_text(f"{table.name}table")
-    expect(page.locator("main")).not_to_contain_text("@")
+    # Deleted buckets have the data of users, and are shown.
+    expect(page.locator("main")).not_to_contain_text(re.compile(r"@(?!deleted\.)"))
     page.get_by_role("button", name="buckets of the nodes").click()
     page.get_by_role("link", name="@tables").click()
     expect(page.get_by_label("Bucket")).to_have_value("@tables")

@@ -123,6 +123,13 @@ export function readChanges(bucket, cursor, limit) {
   return readData(bucket, `${bucketPath(bucket)}/changes?${query}`);
 }
 
+/** One page of a key's changes. Without a cursor, the page begins at the age `since`, or with the oldest change. */
+export function readHistory(bucket, { bytes, typed }, { since, cursor }) {
+  const key = bytes ? { key: toBase64Url(bytes), encoding: "base64url" } : { key: typed };
+  const query = new URLSearchParams({ ...key, ...(cursor ? { cursor } : since && { since }) });
+  return readData(bucket, `${bucketPath(bucket)}/history?${query}`);
+}
+
 /** With the context of a write, the read sees that write even if its quorums do not overlap. */
 export function readKey(bucket, key, context) {
   const headers = context ? { "Cartwheel-Context": context } : {};

@@ -3,6 +3,7 @@
 import { badge, card, count, duration, empty, h, plural, size, table } from "./dom.js";
 
 const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins" };
+const VALUE_NOUNS = { set: "element", map: "field" };
 
 /** Every role includes reading. The node enforces this; the console only avoids offering what would be refused. */
 export function mayRead({ user, grants }, name) {
@@ -30,12 +31,15 @@ function quorumKind(bucket) {
   return [isStrict ? "strict" : "sloppy", ...minimums].join(", ");
 }
 
-function conflictRule({ conflict, stamp_on_arrival }) {
+function conflictRule({ conflict, value_type, stamp_on_arrival }) {
+  if (value_type !== "bytes") return "merged";
   return (CONFLICT_RULES[conflict] ?? conflict) + (stamp_on_arrival ? ", stamped on arrival" : "");
 }
 
-function mostSiblings(bucket) {
-  return isLinearizable(bucket) ? "none" : count(bucket.siblings_max);
+/** One setting limits the siblings of a key, the elements of a set, and the fields of a map. */
+function mostValues(bucket) {
+  if (isLinearizable(bucket) || bucket.value_type === "counter") return "1 value";
+  return plural(bucket.siblings_max, VALUE_NOUNS[bucket.value_type] ?? "sibling");
 }
 
 function feedRetention(me, { name, feed_retention_ms }) {
@@ -71,6 +75,27 @@ function rateLimit({ rate_limit }) {
   return rate_limit ? `${count(rate_limit)}/s per node` : "none";
 }
 
+/** The buckets that were deleted or truncated with a history, the latest first. */
+function deletedCard(me, listed, bytesOf) {
+  const deleted = listed.filter(({ bucket }) => bucket.deletion);
+  if (deleted.length === 0) return null;
+  deleted.sort((a, b) => b.bucket.deletion.time_ms - a.bucket.deletion.time_ms);
+  const time = (ms) => new Date(ms).toLocaleString();
+  const names = ({ name, deletion }) => [
+    h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, deletion.name) : deletion.name),
+    h("small", {}, name),
+  ];
+  const columns = [
+    { title: "Bucket", cell: ({ bucket }) => names(bucket) },
+    { title: "Kind", class: "prose", cell: ({ bucket }) => kind(bucket) },
+    { title: "Size", class: "number", cell: ({ bucket }) => bytesOf(bucket) },
+    { title: "Deleted or truncated", cell: ({ bucket }) => time(bucket.deletion.time_ms) },
+    { title: "Can be restored until", cell: ({ restorable_until_ms }) => time(restorable_until_ms) },
+  ];
+  const undo = ["undo with ", h("code", {}, "cartwheel restore --bucket NAME --as NEW")];
+  return card("Deleted buckets", undo, table(columns, deleted, ({ bucket }) => bucket.name));
+}
+
 export function bucketsPage({ me, buckets, sizes, history, showsOwnBuckets }, toggleOwnBuckets) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
@@ -93,15 +118,16 @@ export function bucketsPage({ me, buckets, sizes, history, showsOwnBuckets }, to
   const policies = [
     { title: "Bucket", cell: ({ name }) => h("strong", {}, name) },
     { title: "Expiry", cell: ({ ttl_ms }) => (ttl_ms ? duration(ttl_ms) : "never") },
+    { title: "History", cell: ({ history_ms }) => (history_ms ? duration(history_ms) : "off") },
     ...["n", "r", "w"].map((name) => ({ title: name, cell: (bucket) => bucket[name] })),
     { title: "Quorum", cell: quorumKind },
     { title: "Conflicts", cell: conflictRule },
     { title: "Durability", cell: ({ durability }) => durability },
     { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
-    { title: "Most siblings", class: "number", cell: mostSiblings },
+    { title: "Most in a key", class: "number", cell: mostValues },
   ];
-  const all = buckets.map(({ bucket }) => bucket);
+  const all = buckets.map(({ bucket }) => bucket).filter(({ deletion }) => !deletion);
   const rows = all.filter(({ name }) => showsOwnBuckets || !isOfNodes(name));
   const ownCount = all.filter(({ name }) => isOfNodes(name)).length;
   const toggleText = `${showsOwnBuckets ? "Hide" : "Show"} ${plural(ownCount, "bucket")} of the nodes`;
@@ -109,6 +135,7 @@ export function bucketsPage({ me, buckets, sizes, history, showsOwnBuckets }, to
   const tableOf = (columns) => table(columns, rows, ({ name }) => name);
   return [
     card("Buckets", "choose a bucket to explore its keys", tableOf(usage), ownCount > 0 && toggle),
+    deletedCard(me, buckets, counted("bytes", size)),
     card("Policies", null, tableOf(policies)),
   ];
 }

@@ -4,6 +4,7 @@
 import { listKeys, readChanges, readKey } from "./api.js";
 import { isOfNodes, mayRead, mayWrite } from "./buckets.js";
 import { badge, card, count, empty, facts, failure, h, nodeName, pager, patch, plural, svg, table } from "./dom.js";
+import { KeyHistory } from "./key_history.js";
 import { mapCard } from "./maps.js";
 import { QueryView } from "./query.js";
 import { itemEditor, keyAttributes, keyExample, schemaCard, typedItemKey } from "./tables.js";
@@ -128,6 +129,8 @@ export class KeyExplorer {
     this.#isWritable = mayWrite(me, chosen);
     // A bucket that was created again under its name has a new id, and may be of another kind.
     if (bucket.name !== this.#shown?.name || bucket.id !== this.#shown.id) this.#open(bucket);
+    // The history may have been turned on or off.
+    this.#shown = bucket;
     this.#schema.hidden = !bucket.table;
     patch(this.#schema, bucket.table && schemaCard(bucket.table));
     return this.#root;
@@ -200,7 +203,11 @@ export class KeyExplorer {
     const request = ++this.#latest.read;
     this.#result.replaceChildren(card("Values", null, empty("Reading…")));
     const content = await readKey(this.#shown, key, context).then(
-      (reply) => [this.#valuesCard(key, reply, request), reply.explain && explainCard(reply.explain)],
+      (reply) => [
+        this.#valuesCard(key, reply, request),
+        this.#shown.history_ms > 0 && new KeyHistory(this.#shown, key).root,
+        reply.explain && explainCard(reply.explain),
+      ],
       (error) => failure(error.message),
     );
     if (request !== this.#latest.read) return;

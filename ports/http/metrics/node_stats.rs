@@ -120,6 +120,11 @@ impl NodePage<'_> {
         self.add("dynamodb_requests", "Requests of the DynamoDB API, by operation and error.", Counter, samples);
         let help = "The longest time for which this node's indexer has been behind the change feed of a table.";
         self.gauge("dynamodb_index_lag_seconds", help, tables.index_lag_ms as f64 / 1000.0);
+        let help =
+            "The longest time for which this node has been behind in moving the changes of a bucket to its history.";
+        self.gauge("history_lag_seconds", help, tables.history_lag_ms as f64 / 1000.0);
+        let help = "The greatest age of the newest instant that `backup follow` has stored of this node's histories.";
+        self.gauge("history_backup_age_seconds", help, tables.history_backup_age_ms as f64 / 1000.0);
     }
 
     fn security(&mut self, NodeStats { auth, tls, .. }: &NodeStats) {

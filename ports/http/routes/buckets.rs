@@ -38,7 +38,21 @@ struct ListedBucket {
     bucket: Bucket,
     /// `table`, `redis`, `linearizable`, `lww`, `set`, `counter`, `map` or `siblings`.
     kind: &'static str,
+    /// Only for a bucket that was deleted or truncated with a history: until when `cartwheel restore` can undo that, in
+    /// milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_until_ms: Option<u64>,
 }
+
+impl ListedBucket {
+    fn of(BucketDescription { bucket }: BucketDescription) -> Self {
+        let restorable_until_ms = bucket.kept_until().map(|time| time.0);
+        Self { kind: kind_of(&bucket), restorable_until_ms, bucket }
+    }
+}
+
+const TRUNCATE: &str = "Delete all keys of a bucket; only a bucket with a history can be restored, for its retention";
+const DELETE: &str = "Delete a bucket with its keys; only a bucket with a history can be restored, for its retention";
 
 pub fn routes() -> Vec<Route> {
     let list = Action::Guarded(BucketList::KIND, |call| Box::pin(list(call)));
@@ -51,14 +65,12 @@ pub fn routes() -> Vec<Route> {
             .replies::<BucketDescription>(),
         change_route("/api/v1/buckets/{bucket}/update", "Change the policy of a bucket", |call| Box::pin(update(call)))
             .body(Content::json::<PolicyChanges>()),
-        change_route("/api/v1/buckets/{bucket}/truncate", "Delete all keys of a bucket", |call| {
+        change_route("/api/v1/buckets/{bucket}/truncate", TRUNCATE, |call| {
             Box::pin(remove(call, BucketEdit::Truncate))
         })
         .body(Content::json::<MeantBucket>()),
-        change_route("/api/v1/buckets/{bucket}/delete", "Delete a bucket with its keys", |call| {
-            Box::pin(remove(call, BucketEdit::Delete))
-        })
-        .body(Content::json::<MeantBucket>()),
+        change_route("/api/v1/buckets/{bucket}/delete", DELETE, |call| Box::pin(remove(call, BucketEdit::Delete)))
+            .body(Content::json::<MeantBucket>()),
         Route::new(Method::GET, "/api/v1/buckets/sizes", "The keys and bytes of each bucket", sizes)
             .replies::<Vec<BucketSize>>(),
     ]
@@ -74,9 +86,8 @@ async fn sizes(call: Call<'_>) -> Result<Response, Problem> {
 }
 
 async fn list(call: Call<'_>) -> Result<Response, Problem> {
-    let buckets = call.ask(&BucketList::ALL).await?.into_iter();
-    let listed = buckets.map(|BucketDescription { bucket }| ListedBucket { kind: kind_of(&bucket), bucket });
-    call.ok(&Vec::from_iter(listed))
+    let buckets = call.ask(&BucketList::ALL).await?;
+    call.ok(&Vec::from_iter(buckets.into_iter().map(ListedBucket::of)))
 }
 
 async fn create(mut call: Call<'_>) -> Result<Response, Problem> {
@@ -121,6 +132,7 @@ async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
     let PolicyChanges { mut update, words, ttl_delay } = parsed(body)?;
     update.ttl_ms = words.ttl_ms(update.ttl_ms)?;
     update.quota_bytes = words.quota_bytes(update.quota_bytes)?;
+    update.history_ms = words.history_ms(update.history_ms)?;
     update.feed_retention_ms = words.feed_retention_ms(update.feed_retention_ms)?;
     // `feed` alone must not reset the retention of an existing feed to the default.
     if words.feed == Some(true)
@@ -159,6 +171,8 @@ struct Words {
     ttl: Option<String>,
     /// The size of one copy above which puts are refused, such as `10GiB`, or `none`.
     quota: Option<String>,
+    /// How long a linearizable bucket or a table keeps every change, such as `7d`; `off` deletes the history.
+    history: Option<String>,
 }
 
 impl Words {
@@ -177,6 +191,15 @@ impl Words {
             Some(_) => return Err(Problem::bad_request("`quota` is a size above zero, such as 10GiB, or `none`")),
         };
         agreed(["quota", "quota_bytes"], bytes, given)
+    }
+
+    fn history_ms(&self, given: Option<u64>) -> Result<Option<u64>, Problem> {
+        let history_ms = match self.history.as_deref() {
+            None => None,
+            Some("off") => Some(0),
+            Some(text) => Some(duration_ms("history", text).map_err(|error| error.with_hint("`off` is no history"))?),
+        };
+        agreed(["history", "history_ms"], history_ms, given)
     }
 
     /// `None` unless the request has a retention, or turns the feed off.
@@ -242,6 +265,7 @@ pub struct NewBucket {
     value_type: Option<ValueType>,
     stamp_on_arrival: Option<bool>,
     feed_retention_ms: Option<u64>,
+    history_ms: Option<u64>,
     quota_bytes: Option<u64>,
     rate_limit: Option<u32>,
     redis_database: Option<u8>,
@@ -264,6 +288,11 @@ impl NewBucket {
             _ => self.conflict.unwrap_or(default.conflict),
         };
         let retention_ms = if self.words.feed == Some(true) { FEED_RETENTION_DEFAULT_MS } else { 0 };
+        let feed_retention_ms = self.words.feed_retention_ms(self.feed_retention_ms)?;
+        let history_ms = self.words.history_ms(self.history_ms)?.unwrap_or(default.history_ms);
+        if history_ms > 0 && self.words.feed == Some(false) {
+            return Err(Problem::bad_request("`feed` and `history` contradict each other: a history needs the feed"));
+        }
         Ok(Bucket {
             name: self.name,
             keyspace: self.keyspace,
@@ -283,7 +312,8 @@ impl NewBucket {
             partitioned: self.partitioned.unwrap_or(default.partitioned),
             value_type,
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
-            feed_retention_ms: self.words.feed_retention_ms(self.feed_retention_ms)?.unwrap_or(retention_ms),
+            feed_retention_ms: feed_retention_ms.unwrap_or(retention_ms),
+            history_ms,
             quota_bytes: self.words.quota_bytes(self.quota_bytes)?.unwrap_or(default.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
             redis_database: self.redis_database,
@@ -313,6 +343,8 @@ mod tests {
             (r#""feed":true"#, r#""feed_retention_ms":86400000"#),
             (r#""feed":true,"feed-retention":"1m""#, r#""feed_retention_ms":60000"#),
             (r#""ttl":"30m","quota":"10GiB""#, r#""ttl_ms":1800000,"quota_bytes":10737418240"#),
+            (r#""history":"7d""#, r#""history_ms":604800000"#),
+            (r#""history":"off""#, r#""history_ms":0"#),
             (r#""ttl":"never","quota":"none","feed":false,"rate-limit":5"#, r#""rate_limit":5"#),
         ] {
             assert_eq!(policy(words).unwrap(), policy(fields).unwrap(), "{words}");
@@ -329,6 +361,9 @@ mod tests {
             (r#""feed":true,"feed_retention_ms":0"#, "contradict"),
             (r#""ttl":"1s","ttl_ms":5"#, "contradict"),
             (r#""feed-retention":"1d","feed_retention":"2d""#, "two spellings"),
+            (r#""history":"off","history_ms":60000"#, "contradict"),
+            (r#""history":"7d","feed":false"#, "contradict"),
+            (r#""history":"7""#, "`off`"),
             (r#""quota":"much""#, "10GiB"),
             (r#""fed":true"#, "`feed`, "),
         ] {

@@ -196,7 +196,7 @@ fn problem(error: Problem) -> Bytes {
 }
 
 impl Changes {
-    fn of(Watched { events, cursor, is_caught_up }: Watched, view: Option<&View>) -> Self {
+    fn of(Watched { events, cursor, is_caught_up, .. }: Watched, view: Option<&View>) -> Self {
         let events = events.into_iter().map(|event| Event {
             key: JsonKey::new(&event.key),
             attributes: AnyJson::of_key(&event.key, view),

@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = files!(
     "history.js",
     "icon.svg",
     "jobs.js",
+    "key_history.js",
     "keys.js",
     "main.js",
     "maps.js",

@@ -9,6 +9,7 @@ mod extensions;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod health;
+mod history;
 mod keys;
 mod listing;
 mod options;
@@ -42,6 +43,7 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         queries::routes(),
         transactions::routes(),
         changes::routes(),
+        history::routes(),
         extensions::routes(),
         health::routes(),
         admin::queries(),

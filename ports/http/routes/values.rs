@@ -171,6 +171,26 @@ impl Serialize for StoredValue {
     }
 }
 
+/// The value of a key in a linearizable bucket.
+#[derive(Serialize, JsonSchema)]
+pub struct VersionedValue {
+    #[serde(flatten)]
+    #[schemars(with = "JsonValue")]
+    value: StoredValue,
+    /// The version as decimal text.
+    version: String,
+}
+
+impl VersionedValue {
+    pub fn new(sibling: Sibling, version: u64, view: Option<&View>) -> Self {
+        Self { value: StoredValue { sibling, view: view.cloned() }, version: version.to_string() }
+    }
+
+    pub fn value_len(&self) -> usize {
+        self.value.sibling.value.len()
+    }
+}
+
 impl Values {
     /// Without a view, all values are in base64.
     pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>, view: Option<&View>) -> Self {
