@@ -194,6 +194,16 @@ fn a_request_follows_its_key_to_another_shard_after_a_truncation() {
 }
 
 #[test]
+fn a_closed_cut_of_a_history_has_whole_transactions_and_never_changes_under_wrong_clocks() {
+    crate::seeds::assert_clean(crate::cases::histories::closed_by_wrong_clocks);
+}
+
+#[test]
+fn a_node_that_has_missed_a_truncation_acknowledges_no_write_to_the_deleted_bucket() {
+    crate::seeds::assert_clean(crate::cases::histories::written_after_a_missed_truncation);
+}
+
+#[test]
 fn no_increment_waits_for_a_bucket_that_was_truncated() {
     crate::seeds::assert_clean(crate::cases::truncations::beside_increments);
 }

@@ -69,6 +69,11 @@ fn a_get_that_writes_its_register_again_causes_no_event() {
 }
 
 #[test]
+fn the_purge_of_a_register_causes_no_event() {
+    assert_clean(feeds::purge_of_watched_registers);
+}
+
+#[test]
 fn a_vote_that_a_rewrite_chooses_is_reported_without_the_log_of_its_proposer() {
     assert_clean(feeds::vote_chosen_by_a_rewrite);
 }

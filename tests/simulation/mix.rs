@@ -67,6 +67,8 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
                 | Feature::Generations
                 | Feature::SingleNode
                 | Feature::TailLatency
+                // It only adds minutes in which no client sends anything.
+                | Feature::TombstoneGc
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();
@@ -75,12 +77,14 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
     assert!(totals.red.is_empty() && totals.runs == SEEDS);
     assert_eq!(totals.never_happened(), [""; 0], "no run saw these");
     let mut sent = totals.sent;
-    for seed in 1..=20 {
-        if unsent(&sent).iter().all(|name| is_excused(name)) {
+    for seed in (1..=20).step_by(2) {
+        let awaited = Vec::from_iter(unsent(&sent).into_iter().filter(|name| !is_excused(name)));
+        if awaited.is_empty() {
             break;
         }
+        eprintln!("no run before seed {seed} with all features has sent {awaited:?}");
         let totals =
-            campaign(seed..seed + 1, 1, |seed| simulation_with(seed, &all), |report| _ = report.assert_clean());
+            campaign(seed..seed + 2, cores, |seed| simulation_with(seed, &all), |report| _ = report.assert_clean());
         totals.sent.into_iter().for_each(|(path, is_set)| *sent.entry(path).or_default() |= is_set);
     }
     let unsent = unsent(&sent);

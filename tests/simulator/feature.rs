@@ -112,6 +112,8 @@ pub enum Feature {
     DeadRanges,
     /// Operators delete a value, and request an erasure.
     Erasures,
+    /// With `NewestVersion`: linearizable buckets and tables get histories, which a reader follows.
+    History,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -143,7 +145,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 16] = [
+const LATER_CHANCES: [(Feature, u64); 17] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -160,6 +162,7 @@ const LATER_CHANCES: [(Feature, u64); 16] = [
     (DynamoDb, 45),
     (Erasures, 35),
     (Maps, 55),
+    (History, 40),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
@@ -312,6 +315,7 @@ impl Features {
         self.spare_a_single_node();
         if !self.has(NewestVersion) {
             self.0.remove(&Maps);
+            self.0.remove(&History);
         }
         if self.need_buckets() {
             self.0.insert(Values);

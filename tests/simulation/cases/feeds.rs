@@ -387,6 +387,29 @@ pub fn rewrite_of_copies(seed: u64) -> Simulation {
     simulation.at(secs(8), Fault::Wipe(3)).at(secs(9), Fault::Restart(vec![3])).at(secs(16), Fault::Kill(vec![2]))
 }
 
+/// Node 3 is down while the other owners purge their tombstones, and then learns of that by anti-entropy.
+pub fn purge_of_watched_registers(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1]).await;
+        let mut watch = watched_registers(&cluster, &client).await?;
+        client.update_bucket("locks", retention(30)).await?;
+        for key in 0..20 {
+            client.bucket("locks").delete(key.to_string()).await?;
+        }
+        cluster.until(secs(20)).await;
+        events(&mut watch).await?;
+        while cluster.now() < secs(65) {
+            cluster.sleep(millis(200)).await;
+            expect(&cluster, &mut watch, &[]).await;
+        }
+        Ok(())
+    };
+    let simulation = with_fast_gc(seed).client("reader", reader);
+    // A watch that begins without a member can't skip what anti-entropy copies without a feed dot.
+    let simulation = simulation.at(secs(4), Fault::Kill(vec![3])).at(secs(10), Fault::Restart(vec![3]));
+    simulation.at(secs(35), Fault::Kill(vec![3])).at(secs(55), Fault::Restart(vec![3]))
+}
+
 /// Node 1 alone votes for new values, rewrites choose them later, and the reader never reads the log of node 1 again.
 pub fn vote_chosen_by_a_rewrite(seed: u64) -> Simulation {
     let reader = async |cluster: Cluster| {

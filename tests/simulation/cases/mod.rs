@@ -25,6 +25,7 @@ pub mod full_trees;
 pub mod generations;
 pub mod gray_failures;
 pub mod hints;
+pub mod histories;
 pub mod interleavings;
 pub mod interrupted_transfers;
 pub mod keys;

@@ -228,7 +228,7 @@ impl Stage {
             let total = match key {
                 "open-a" => {
                     let (mut rival, _) = self.prepared(vec![add(key), add("open-rival")]).await?;
-                    let discard = Step::Resolve { attempt: rival.attempt(), committed: None };
+                    let discard = Step::Resolve { attempt: rival.attempt(), committed: None, timestamp_ms: None };
                     let address = self.plan(vec![add(key)]).items[0].address();
                     self.send(&[(address, discard)]).await?;
                     1 + i64::from(self.commits(&mut rival).await?)
@@ -302,7 +302,8 @@ impl Stage {
         for node in 1..=3 {
             stuck = stuck.max(self.cluster.client_of([node], 0).await.unrecorded().status().await?.transactions.stuck);
         }
-        self.send(&[(key, Step::Resolve { attempt: own.attempt(), committed: Some(intent) })]).await?;
+        self.send(&[(key, Step::Resolve { attempt: own.attempt(), committed: Some(intent), timestamp_ms: None })])
+            .await?;
         self.expect("an intent that has lasted", &[("stuck", 1)]).await?;
         if stuck != 1 {
             self.cluster.fail(format!("no owner reports more than {stuck} stuck transactions"));

@@ -94,6 +94,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::LetAWatchFeedItself, Only(&[Feeds, Idle])),
     (PlantedBug::RewriteUntilFenced, Only(&[Feeds, Idle])),
     (PlantedBug::ReportRewrites, In(cases::feeds::rewrite_of_copies)),
+    (PlantedBug::ReportAPurge, In(cases::feeds::purge_of_watched_registers)),
     (PlantedBug::TrustUnknownLogs, In(cases::feeds::snapshots_before_the_first_write)),
     (PlantedBug::WitnessTheReadPositions, In(cases::feeds::event_newer_than_its_cursor)),
     (PlantedBug::InheritNoLogEnds, In(cases::feeds::every_disk_is_replaced)),
@@ -283,6 +284,25 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::AcknowledgeBeforeWrite, With(&[])),
     (PlantedBug::IgnoreQueuedWrites, With(&[])),
     (PlantedBug::ReuseAnOrigin, With(&[])),
+    (PlantedBug::TrimBeforeAppend, Only(&[History, NewestVersion, Fault(CrashOne)])),
+    (PlantedBug::ReadBeforeTrim, Only(&[History, NewestVersion, Fault(CrashOne)])),
+    (PlantedBug::OverwriteASegment, Only(&[History, NewestVersion, Fault(Pause), Fault(Hold)])),
+    (PlantedBug::IgnoreTheFirstSegment, Only(&[History, NewestVersion, Fault(Hold)])),
+    (PlantedBug::CommitBelowItsKeys, Only(&[History, NewestVersion, Fault(Hold)])),
+    (PlantedBug::CommitBelowTheFloor, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::KeepAClosedTimestamp, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::CloseBelowTheNewestChange, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::UndoOnlyUntilTheCopy, Only(&[History, NewestVersion, Fault(Hold)])),
+    (PlantedBug::WriteADeletedBucket, In(cases::histories::written_after_a_missed_truncation)),
+    (PlantedBug::ExpireWithoutAChange, Only(&[History, NewestVersion, Registers, Expiry])),
+    (
+        PlantedBug::ReadAllWithoutTombstones,
+        Only(&[History, NewestVersion, Fault(LongOutage), Fault(Pause), Fault(Hold)]),
+    ),
+    (
+        PlantedBug::LetATimestampFall,
+        Only(&[History, NewestVersion, Fault(ClockJump), Fault(LongClockError), Fault(ClockDrift)]),
+    ),
 ];
 
 /// The bugs that the interleavings of one register show, each with the seed at which the search begins. The test prints

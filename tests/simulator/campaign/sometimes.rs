@@ -3,8 +3,9 @@
 /// The runs in which everything in [`SOMETIMES`] must have happened.
 pub(super) const RUNS_FOR_SOMETIMES: u64 = 80;
 
-/// What takes ten times as many runs: a node has to exchange with all others between the copy of its store and its return.
+/// What takes ten times as many runs. For example, a node has to exchange with all others between the copy of its store and its return.
 pub(super) const SELDOM: &[&str] = &[
+    "command: restore of a backup to a time",
     "a store with a closed generation",
     "a store whose peers knew that it was rolled back",
     "an old snapshot that was restored",
@@ -197,4 +198,15 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: access key delete",
     "command: erase",
     "a store that has ended an erasure",
+    "a write in a history",
+    "a transaction in a history",
+    "an expiry in a history",
+    "a write of an item in a history",
+    "a write of a Redis database in a history",
+    "a reader of a history that had to begin again",
+    "command: history off",
+    "a closed history",
+    "command: restore to a time",
+    "command: backup follow",
+    "a restore that equals its cut",
 ];

@@ -27,9 +27,11 @@ impl<'a> BucketIds<'a> {
     pub(super) fn of(history: &'a History) -> Self {
         let (mut names, mut retired) = (BTreeMap::new(), BTreeMap::new());
         for (at, metadata) in &history.metadata {
-            names.extend(metadata.buckets.iter().map(|bucket| (bucket.id, Some(&*bucket.name))));
-            retired.retain(|id, _| metadata.deleted.contains(id));
-            for id in &metadata.deleted {
+            names.extend(metadata.buckets.iter().map(|bucket| (bucket.id, Some(bucket.original_name()))));
+            let kept = metadata.buckets.iter().filter(|bucket| bucket.is_deleted()).map(|bucket| &bucket.id);
+            let deleted = Vec::from_iter(metadata.deleted.iter().chain(kept));
+            retired.retain(|id, _| deleted.contains(&id));
+            for id in deleted {
                 names.entry(*id).or_insert(None);
                 retired.entry(*id).or_insert(*at);
             }

@@ -25,8 +25,10 @@
 //! What a listing may and must show is in `listing.rs`.
 //! Sets, counters, expiry and conditions are in `typed.rs`, and operator commands in `metadata.rs`.
 //! Registers are in `linearizable.rs`, and transactions in `serializable.rs`.
+//! The histories of buckets are in `changes.rs`.
 
 mod bucket_ids;
+pub(crate) mod changes;
 mod covering;
 mod ending;
 mod key;

@@ -14,6 +14,7 @@ use super::cluster::{ClientResult, Cluster};
 use super::copies::compare_copies;
 use super::dynamodb::audit_tables;
 use super::final_reads::final_reads;
+use super::histories::audit_histories;
 use super::recorded::{RecordedClient, RecordedGet};
 use crate::history::BucketKey;
 
@@ -51,6 +52,7 @@ impl Auditor {
     pub async fn look(self) -> ClientResult {
         self.cluster.progress.settled().await;
         compare_copies(&self.cluster).await;
+        audit_histories(&self.cluster).await;
         let nodes = self.cluster.serving();
         let healer = self.cluster.observer(nodes.clone()).await;
         for key in self.keys() {

@@ -32,14 +32,7 @@ const PATIENCE: Duration = secs(10);
 
 /// Backs up, prunes and restores until a time.
 pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) {
-    let (mut dice, machine) = (
-        cluster.dice(),
-        Rc::new(Machine {
-            cluster: cluster.clone(),
-            files: RefCell::default(),
-            dice: cluster.named("date").dice().into(),
-        }),
-    );
+    let (mut dice, machine) = (cluster.dice(), Machine::new(&cluster));
     let repository = Repository::new("backups", machine.clone(), machine);
     // All backups of a repository have the same buckets.
     let mut selection = BTreeSet::new();
@@ -188,23 +181,39 @@ impl Operator<'_> {
     }
 
     async fn run<T>(&self, what: &'static str, command: impl Future<Output = Result<T, BackupError>>) -> Option<T> {
-        match timeout(PATIENCE, command).await {
-            Ok(Ok(outcome)) => {
-                self.cluster.happened(what);
-                return Some(outcome);
-            }
-            Ok(Err(error)) => self.cluster.note(&format!("{what} has failed: {error}")),
-            Err(_) => self.cluster.note(&format!("{what} was killed")),
-        }
-        None
+        run(self.cluster, what, command).await
     }
 }
 
+/// Runs a command, and notes how it has ended.
+pub(super) async fn run<T>(
+    cluster: &Cluster,
+    what: &'static str,
+    command: impl Future<Output = Result<T, BackupError>>,
+) -> Option<T> {
+    match timeout(PATIENCE, command).await {
+        Ok(Ok(outcome)) => {
+            cluster.happened(what);
+            return Some(outcome);
+        }
+        Ok(Err(error)) => cluster.note(&format!("{what} has failed: {error}")),
+        Err(_) => cluster.note(&format!("{what} was killed")),
+    }
+    None
+}
+
 /// The machine of the operator, whose date jumps by years.
-struct Machine {
+pub(super) struct Machine {
     cluster: Cluster,
     files: RefCell<BTreeMap<String, Bytes>>,
     dice: RefCell<Dice>,
+}
+
+impl Machine {
+    pub(super) fn new(cluster: &Cluster) -> Rc<Self> {
+        let dice = cluster.named(format!("date of {}", cluster.name())).dice().into();
+        Rc::new(Self { cluster: cluster.clone(), files: RefCell::default(), dice })
+    }
 }
 
 impl Host for Machine {

@@ -77,6 +77,7 @@ impl MetadataCommands<'_> {
             redis_database: None,
             redis_atomicity: None,
             ttl_delay_ms: None,
+            history_ms: None,
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));

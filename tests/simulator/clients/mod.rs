@@ -9,6 +9,8 @@ mod copies;
 mod dynamodb;
 mod final_reads;
 mod greedy;
+mod histories;
+mod history_restores;
 mod http_client;
 mod idle;
 mod incarnations;

@@ -7,11 +7,12 @@ use cartwheel::message::client::{
     Founding, HotKeys, JobChange, MetadataExport, SliceLeaves, SliceRead, SlowRequests, Survey,
 };
 use cartwheel_client::Client;
-use futures::future::{OptionFuture, join, join_all};
+use futures::future::{OptionFuture, join_all, join3};
 
 use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
 use super::dynamodb::change_table;
+use super::histories::use_histories;
 use super::layout_commands::{change_layout, change_replication};
 use super::metadata_commands::MetadataCommands;
 use super::recovery::recover;
@@ -54,7 +55,9 @@ pub async fn operate(
     until: Duration,
 ) -> ClientResult {
     let activation = features.has(Feature::NewestVersion).then(|| activate_newest_version(&cluster, &load, until));
-    join(OptionFuture::from(activation), send_commands(&cluster, &features, &load, until)).await;
+    let histories = features.has(Feature::History).then(|| use_histories(&cluster, &features, &load));
+    let commands = send_commands(&cluster, &features, &load, until);
+    join3(OptionFuture::from(activation), commands, OptionFuture::from(histories)).await;
     if features.has(Feature::JobSettings) {
         resume_the_growth(&cluster, &load).await;
     }

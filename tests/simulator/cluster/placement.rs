@@ -86,7 +86,7 @@ impl Placement {
         let bucket = self.ring.bucket_of(stored.bucket())?;
         let key = stored.key();
         let key = std::str::from_utf8(&key).ok()?;
-        Some(BucketKey::new(&bucket.name, key))
+        Some(BucketKey::new(bucket.original_name(), key))
     }
 
     /// The bucket and the owners of a key; `None` during a layout change, or without the bucket.

@@ -1,6 +1,7 @@
 //! What the clients of a run know: all that the checker judges by.
 
 mod bucket_key;
+mod changes;
 mod clock_lag;
 mod command;
 mod damage;
@@ -31,6 +32,7 @@ use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};
 pub(crate) use bucket_key::{NAME, name_of};
+pub(crate) use changes::{AUDITED, AuditedWrite, ChangeLogs, Closing, FollowedHistory};
 pub use clock_lag::ClockLag;
 pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
@@ -64,6 +66,8 @@ pub struct History {
     pub pages: Vec<Page>,
     /// The copies that readers of change feeds keep.
     pub(crate) copies: Vec<Rc<RefCell<BucketCopy>>>,
+    /// What the clients know of the histories of buckets.
+    pub(crate) change_logs: ChangeLogs,
     /// The writes of the typed workload, in the order in which they were asked.
     pub typed_writes: Vec<TypedWrite>,
     /// The reads of the typed workload, in the order in which they ended.

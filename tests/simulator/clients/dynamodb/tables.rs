@@ -74,7 +74,7 @@ pub(super) fn any_indexed(sdk: &mut Sdk<'_>) -> &'static str {
 pub(super) fn all(cluster: &Cluster) -> Vec<Bucket> {
     let history = cluster.history.borrow();
     let buckets = history.metadata.last().into_iter().flat_map(|(_, metadata)| &metadata.buckets);
-    buckets.filter(|bucket| bucket.table.is_some()).cloned().collect()
+    buckets.filter(|bucket| bucket.table.is_some() && !bucket.is_deleted()).cloned().collect()
 }
 
 pub(super) fn find(cluster: &Cluster, table: &str) -> Option<Bucket> {

@@ -1,0 +1,169 @@
+//! Histories under wrong clocks, and at a node that has missed a truncation.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use cartwheel::message::client::{HistoryClose, HistoryClosed};
+use cartwheel_client::{BucketPolicy, Change, Client, ConflictRule, Error};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
+use futures::future::{join, join_all, try_join, try_join_all};
+
+/// Each transaction writes both buckets, and only the first is closed.
+const BUCKETS: [&str; 2] = ["orders", "stock"];
+
+const END: Duration = secs(14);
+
+/// A closing, and the number of transactions that were acknowledged before it.
+type Closing = (HistoryClosed, usize);
+
+/// The middle clock is as close to the slow clock as to the fast one. So each node's cluster time steps back and forth
+/// by 240 ms, with the delays of its measurements.
+pub fn closed_by_wrong_clocks(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("histories that are closed by wrong clocks")
+        .nodes(3)
+        .at(millis(100), Fault::Machine(1, MachineFault::SkewClock(-240)))
+        .at(millis(100), Fault::Machine(3, MachineFault::SkewClock(240)))
+        .client("operator", write_and_close)
+}
+
+/// Node 3 does not hear of a truncation, but its requests reach the other nodes.
+pub fn written_after_a_missed_truncation(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("writes after a missed truncation").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("writer", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        let (informed, stale) = (clients[0].bucket(BUCKETS[0]), clients[2].bucket(BUCKETS[0]));
+        for _ in 0..3 {
+            let before = clients[0].buckets().await?.len();
+            cluster.inject(cluster.now(), Fault::Stall(links(&[1, 2], &[3])));
+            let write = async {
+                while clients[0].buckets().await.is_ok_and(|buckets| buckets.len() == before) {}
+                let puts =
+                    join_all((0..12).map(|key| stale.put(key.to_string(), "value").timeout(secs(1)).send())).await;
+                cluster.inject(cluster.now(), Fault::Unstall(links(&[1, 2], &[3])));
+                puts
+            };
+            let (puts, _) = join(write, clients[0].truncate_bucket(BUCKETS[0])).await;
+            cluster.sleep(secs(3)).await;
+            for (key, put) in puts.iter().enumerate() {
+                if put.is_ok() && informed.get(key.to_string()).await?.values.is_empty() {
+                    cluster.fail(format!("the key {key} is lost, which was written after the truncation"));
+                }
+            }
+        }
+        purge_buckets(&clients[0]).await
+    })
+}
+
+/// Returns a client of each node.
+async fn create_buckets(cluster: &Cluster) -> Result<Vec<Client>, Error> {
+    let mut clients = Vec::new();
+    for node in 1..=3 {
+        clients.push(cluster.client_of([node], 4).await.unrecorded().clone());
+    }
+    cluster.until(secs(3)).await;
+    for name in BUCKETS {
+        let (name, conflict) = (name.to_owned(), ConflictRule::Linearizable);
+        let policy = BucketPolicy { name, conflict, history_ms: 3_600_000, ..BucketPolicy::default_bucket(3) };
+        clients[0].create_bucket(policy.with_first_history()).await?;
+    }
+    cluster.until(secs(5)).await;
+    Ok(clients)
+}
+
+/// The checker does not know these buckets: each case checks its own promise.
+async fn purge_buckets(client: &Client) -> ClientResult {
+    for name in BUCKETS {
+        client.delete_bucket(name).await?;
+    }
+    for bucket in client.buckets().await?.iter().filter(|bucket| bucket.is_deleted()) {
+        client.delete_bucket(&bucket.name).await?;
+    }
+    Ok(())
+}
+
+async fn write_and_close(cluster: Cluster) -> ClientResult {
+    let clients = create_buckets(&cluster).await?;
+    let acknowledged = RefCell::new(Vec::new());
+    let writers = clients.iter().enumerate().map(|(writer, client)| write(&cluster, client, writer, &acknowledged));
+    let (_, closings) = try_join(try_join_all(writers), close(&cluster, &clients, &acknowledged)).await?;
+    clients[0].ask(&HistoryClose { buckets: BUCKETS.map(str::to_owned).into(), backed_up_ms: 0 }).await?;
+    let [orders, stock] = [changes(&clients[0], BUCKETS[0]).await?, changes(&clients[0], BUCKETS[1]).await?];
+    if let Err(fault) = check(&orders, &stock, &acknowledged.borrow(), &closings) {
+        cluster.fail(fault);
+    }
+    purge_buckets(&clients[0]).await
+}
+
+/// Each write has new keys, so that no earlier timestamp of a key hides a slow clock.
+async fn write(
+    cluster: &Cluster,
+    client: &Client,
+    writer: usize,
+    acknowledged: &RefCell<Vec<String>>,
+) -> Result<(), Error> {
+    let mut dice = cluster.named(format!("writer {writer}")).dice();
+    while cluster.now() < END {
+        cluster.sleep(millis(dice.below(150))).await;
+        let key = format!("{writer}-{}", cluster.now().as_micros());
+        if dice.one_in(2) {
+            client.transact(BUCKETS.map(|name| client.bucket(name).item(&key).put("both"))).await?;
+        } else {
+            client.bucket(BUCKETS[0]).put(&key, "alone").await?;
+        }
+        acknowledged.borrow_mut().push(key);
+    }
+    Ok(())
+}
+
+async fn close(
+    cluster: &Cluster,
+    clients: &[Client],
+    acknowledged: &RefCell<Vec<String>>,
+) -> Result<Vec<Closing>, Error> {
+    let (mut dice, mut closings) = (cluster.dice(), Vec::new());
+    while cluster.now() < END {
+        cluster.sleep(millis(dice.below(300))).await;
+        let (before, request) = (acknowledged.borrow().len(), vec![BUCKETS[0].to_owned()]);
+        closings.push((dice.pick(clients).ask(&HistoryClose { buckets: request, backed_up_ms: 0 }).await?, before));
+    }
+    Ok(closings)
+}
+
+/// The only change of each key.
+async fn changes(client: &Client, bucket: &str) -> Result<BTreeMap<Vec<u8>, Change>, Error> {
+    let (mut history, mut changes) = (client.bucket(bucket).history(), BTreeMap::new());
+    loop {
+        let batch = history.next().await?;
+        changes.extend(batch.changes.into_iter().map(|change| (change.key.to_vec(), change)));
+        if batch.is_caught_up {
+            return Ok(changes);
+        }
+    }
+}
+
+fn check(
+    orders: &BTreeMap<Vec<u8>, Change>,
+    stock: &BTreeMap<Vec<u8>, Change>,
+    acknowledged: &[String],
+    closings: &[Closing],
+) -> Result<(), String> {
+    for (key, change) in stock {
+        if orders.get(key).is_none_or(|order| order.time != change.time) {
+            return Err(format!("one transaction has made {change:?} and {:?}", orders.get(key)));
+        }
+    }
+    for (closed, before) in closings {
+        let is_in_cut = |change: &Change| change.time <= UNIX_EPOCH + millis(closed.time_ms);
+        let is_late = |change: &&Change| is_in_cut(change) && change.position.0 >= closed.histories[0].end;
+        if let Some(change) = orders.values().find(is_late) {
+            return Err(format!("{change:?} has joined the cut of {closed:?}"));
+        }
+        if let Some(key) = acknowledged[..*before].iter().find(|key| !orders.get(key.as_bytes()).is_some_and(is_in_cut))
+        {
+            return Err(format!("the cut of {closed:?} lacks {key}, which was acknowledged before"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,208 @@
+//! The operators who restore the audited bucket to a time: from its history, and from a backup that they follow.
+//!
+//! Each restore must equal the cut of the history at its time. `checker/changes.rs` checks that every cut is a prefix of a
+//! serial order: the times of a key's changes don't fall, and all changes of a transaction have the same time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cartwheel::key::BucketId;
+use cartwheel::message::client::HistoryClose;
+use cartwheel::time::WallTime;
+use cartwheel_backup::{BackupOptions, Follower, Manifest, PruneOptions, Repository, RestoreOptions, Target, ms_of};
+use cartwheel_client::{BucketPolicy, Bytes, Change, ChangeCause, Client, Error};
+use futures::future::try_join_all;
+use tokio::time::timeout;
+
+use super::backups::{Machine, run};
+use super::cluster::Cluster;
+use super::histories::{KEYS, connect};
+use crate::checker::changes::cut;
+use crate::dice::Dice;
+use crate::history::{AUDITED, Span};
+use crate::time::{millis, secs};
+
+type Values = BTreeMap<Bytes, Bytes>;
+
+/// A restore, and what it has to equal.
+struct Restored {
+    /// When the command, or the backup that it has read, began.
+    since: Duration,
+    source: BucketId,
+    history: String,
+    /// `None` for the last state of a deleted bucket.
+    time_ms: Option<u64>,
+    values: Values,
+}
+
+/// Restores from the cluster's history until a time.
+pub(super) async fn restore(cluster: Cluster, until: Duration) {
+    let (mut dice, machine) = (cluster.dice(), Machine::new(&cluster));
+    for number in 0.. {
+        cluster.sleep(millis(dice.between(500, 4_000))).await;
+        if cluster.now() >= until {
+            return;
+        }
+        let Some(client) = connect(&cluster, &mut dice).await else { continue };
+        let Ok(before) = client.buckets().await else { continue };
+        let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
+        let has_deleted = before.iter().any(|own| own.is_deleted() && own.original_name() == AUDITED);
+        let now_ms = cartwheel_backup::now_ms(&client);
+        let time_ms = (!has_deleted || dice.one_in(2)).then(|| now_ms.saturating_sub(dice.below(3_000)));
+        let (copy, since) = (format!("audited-copy-{number}"), cluster.now());
+        let command = cartwheel_backup::restore_history(&target, &*machine, (AUDITED, &copy), time_ms, None);
+        let what =
+            if time_ms.is_some() { "command: restore to a time" } else { "command: restore of a deleted bucket" };
+        if let Some(report) = run(&cluster, what, command).await
+            && let Some(source) = before.iter().find(|own| own.name == report.source)
+            && client.buckets().await.is_ok_and(|after| after.contains(source))
+            && let Ok(values) = values(&client, &copy).await
+        {
+            let restored = Restored { since, source: source.id, history: source.history_name(), time_ms, values };
+            compare(&cluster, &client, &restored).await;
+        }
+        let _ = client.delete_bucket(&copy).await;
+    }
+}
+
+/// Follows backups, and restores from them, until a time.
+pub(super) async fn back_up(cluster: Cluster, until: Duration) {
+    let (mut dice, machine) = (cluster.dice(), Machine::new(&cluster));
+    let repository = Repository::new("followed", machine.clone(), machine);
+    let selection = BTreeSet::from_iter(dice.one_in(2).then(|| AUDITED.to_owned()));
+    let options = || backup_options(selection.clone());
+    let (mut follower, since) = (Follower::new(options()), cluster.now());
+    while cluster.now() < until {
+        cluster.sleep(millis(dice.below(1_500))).await;
+        let Some(client) = connect(&cluster, &mut dice).await else { continue };
+        let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
+        match dice.below(8) {
+            0 => follower = Follower::new(options()),
+            1 => {
+                _ = run(&cluster, "command: backup create", cartwheel_backup::create(&target, &repository, &options()))
+                    .await
+            }
+            2 => {
+                _ = cartwheel_backup::prune(&repository, PruneOptions { keep: 1, verifies: true, is_dry_run: false })
+                    .await
+            }
+            _ => {}
+        }
+        let Some(latest_ms) = run(&cluster, "command: backup follow", follower.step(&target, &repository)).await else {
+            continue;
+        };
+        let earlier = cartwheel_backup::restore_point(&repository, None, Some(latest_ms - dice.below(3_000))).await;
+        let manifest = match earlier {
+            Ok(manifest) => Ok(manifest),
+            Err(_) => cartwheel_backup::restore_point(&repository, None, Some(latest_ms)).await,
+        };
+        match manifest {
+            Ok(manifest) => restore_backup(&cluster, (&target, &repository), &manifest, since, &mut dice).await,
+            Err(error) => cluster.fail(format!("a followed instant can't be restored: {error}")),
+        }
+    }
+}
+
+fn backup_options(selection: BTreeSet<String>) -> BackupOptions {
+    BackupOptions { selection, rate: None, is_full: false, is_best_effort: false, prepare_timeout: secs(8) }
+}
+
+async fn restore_backup(
+    cluster: &Cluster,
+    (target, repository): (&Target<'_>, &Repository),
+    manifest: &Manifest,
+    since: Duration,
+    dice: &mut Dice,
+) {
+    let source = manifest.buckets.iter().find(|own| own.name == AUDITED && manifest.is_at_instant(own.id));
+    let (Some(source), Some(instant)) = (source, &manifest.instant) else {
+        return;
+    };
+    let values = if dice.one_in(3) {
+        let copy = format!("audited-copy-at-{}", cluster.now().as_micros());
+        let options = RestoreOptions { rate: None, resumes: false, is_partial: false, has_users: false };
+        let command = cartwheel_backup::restore_bucket(target, repository, manifest, (AUDITED, &copy), &options);
+        let is_restored = run(cluster, "command: restore of a backup to a time", command).await.is_some();
+        let values = if is_restored { values(target.client, &copy).await.ok() } else { None };
+        let _ = target.client.delete_bucket(&copy).await;
+        values
+    } else {
+        let read = cartwheel_backup::values_of(repository, manifest, AUDITED, WallTime::BEFORE_ALL_EXPIRIES).await;
+        let read = read.inspect_err(|error| cluster.fail(format!("a followed backup can't be read: {error}")));
+        read.ok().map(|keys| keys.into_iter().map(|(key, values)| (key, values[0].bytes.clone())).collect())
+    };
+    if let Some(values) = values {
+        let (history, time_ms) = (source.history_name(), Some(instant.time_ms));
+        compare(cluster, target.client, &Restored { since, source: source.id, history, time_ms, values }).await;
+    }
+}
+
+async fn objects(client: &Client, bucket: &str) -> Result<BTreeMap<Bytes, Option<cartwheel_client::Value>>, Error> {
+    let bucket = &client.bucket(bucket);
+    let get = async |number| {
+        let key = Bytes::from(format!("key-{number}"));
+        bucket.get(&key).await.map(|object| (key, object.values.into_iter().next()))
+    };
+    Ok(try_join_all((0..KEYS).map(get)).await?.into_iter().collect())
+}
+
+async fn values(client: &Client, bucket: &str) -> Result<Values, Error> {
+    Ok(objects(client, bucket).await?.into_iter().filter_map(|(key, value)| Some((key, value?.bytes))).collect())
+}
+
+/// Fails the run unless a restore equals its cut. Does nothing if the history can't be read now, or no longer has the cut.
+async fn compare(cluster: &Cluster, client: &Client, restored: &Restored) {
+    let Ok(Ok(Some(expected))) = timeout(secs(10), expected(client, restored)).await else {
+        return;
+    };
+    let mut span = Span::begin(restored.since);
+    span.end(cluster.now(), &Ok::<_, Error>(()));
+    // A rollback of all nodes gives the history other changes.
+    if cluster.history.borrow().may_be_lost(span) {
+        return;
+    }
+    cluster.happened("a restore that equals its cut");
+    for (key, value) in expected {
+        let found = restored.values.get(&key);
+        let may_have_expired = found.is_none() && value.as_ref().is_some_and(|value| value.expires.is_some());
+        if found != value.as_ref().map(|value| &value.bytes) && !may_have_expired {
+            let Restored { time_ms, since, .. } = restored;
+            cluster.fail(format!(
+                "the restore to {time_ms:?} since {since:?} has {found:?} for {key:?}, and its cut {value:?}"
+            ));
+        }
+    }
+}
+
+async fn expected(
+    client: &Client,
+    restored: &Restored,
+) -> Result<Option<BTreeMap<Bytes, Option<cartwheel_client::Value>>>, Error> {
+    let is_source = |own: &BucketPolicy| own.id == restored.source && own.history_name() == restored.history;
+    let Some(source) = client.buckets().await?.into_iter().find(is_source) else {
+        return Ok(None);
+    };
+    // A key without a change in the history has the value that it has now.
+    let mut values = objects(client, &source.name).await?;
+    let close = HistoryClose { buckets: vec![source.name.clone()], backed_up_ms: 0 };
+    client.ask(&close).await?;
+    let (mut history, mut changes) = (client.bucket(&source.name).history().outage_max(Duration::ZERO), Vec::new());
+    loop {
+        let batch = history.next().await?;
+        changes.extend(batch.changes);
+        if batch.is_caught_up {
+            break;
+        }
+    }
+    let earliest_ms = client.ask(&close).await?.histories[0].earliest_ms;
+    let has_cut = restored.time_ms.is_none_or(|time_ms| earliest_ms.is_some_and(|earliest_ms| earliest_ms <= time_ms));
+    if !has_cut || !client.buckets().await?.contains(&source) {
+        return Ok(None);
+    }
+    let deleted_ms = source.deletion.as_ref().map_or(0, |deletion| deletion.time_ms);
+    values.extend(cut(&changes, |change: &Change| match restored.time_ms {
+        Some(time_ms) => ms_of(change.time) <= time_ms,
+        None => change.cause != ChangeCause::Expiry || ms_of(change.time) <= deleted_ms,
+    }));
+    Ok(Some(values))
+}
