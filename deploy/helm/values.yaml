@@ -90,6 +90,11 @@ backup:
   # For a directory: an existing PersistentVolumeClaim, which is mounted at /backups.
   claim: ""
   keep: 7
+  # A pod that runs `backup follow`: between the backups, it copies the changes of the buckets with a history.
+  # That pod and the CronJob share the other values of `backup`, so a claim needs the access mode ReadWriteMany.
+  follow:
+    enabled: false
+    interval: 10s
   extraEnv: []
   # For S3 with a web identity.
   serviceAccountName: ""

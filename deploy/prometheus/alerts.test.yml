@@ -433,6 +433,23 @@ tests:
         eval_time: 26h20m
         exp_samples: []
 
+  - name: "a follower stops, which is one alert even if another node takes the history over, and then it returns"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x20 }
+      - { series: 'cartwheel_history_backup_age_seconds{job="cartwheel",node="node-1"}', values: 90x9 120+60x2 0x7 }
+      - { series: 'cartwheel_history_backup_age_seconds{job="cartwheel",node="node-2"}', values: 0x12 300+60x2 20x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 14m
+        exp_samples: [{ labels: '{alertname="CartwheelHistoryBackupOld"}', value: 1 }]
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: []
+
   - name: "a pause is one alert for all nodes"
     interval: 1m
     input_series:
@@ -535,6 +552,17 @@ tests:
       - expr: *firing
         eval_time: 8m
         exp_samples: [{ labels: '{alertname="CartwheelIndexLagging",node="node-1"}', value: 1 }]
+
+  - name: "a history stays behind, but not one that catches up in between"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_history_lag_seconds{job="cartwheel",node="node-1"}', values: 0+60x8 }
+      - { series: 'cartwheel_history_lag_seconds{job="cartwheel",node="node-2"}', values: 1+60x3 1+60x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="CartwheelHistoryLagging",node="node-1"}', value: 1 }]
 
   - name: "an extension stays behind, but not one that catches up in between"
     interval: 1m

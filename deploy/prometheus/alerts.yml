@@ -154,6 +154,14 @@ groups:
           summary: "The indexer of {{ $labels.node }} has been behind a table for {{ $value | humanizeDuration }}."
           runbook: docs/operating/MONITORING.md#cartwheelindexlagging
 
+      - alert: CartwheelHistoryLagging
+        expr: cartwheel_history_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has been behind with the history of a bucket for {{ $value | humanizeDuration }}."
+          runbook: docs/operating/MONITORING.md#cartwheelhistorylagging
+
       - alert: CartwheelExtensionLagging
         expr: cartwheel_extension_lag_seconds > 60
         for: 5m
@@ -260,6 +268,15 @@ groups:
         annotations:
           summary: "The last complete backup of {{ $labels.job }} ended {{ $value | humanizeDuration }} ago."
           runbook: docs/operating/MONITORING.md#cartwheelbackupold
+
+      # The gauge is refreshed about once a minute, so it reaches 90 s when all is well. It is 0 without a follower.
+      - alert: CartwheelHistoryBackupOld
+        expr: max by (job) (cartwheel_history_backup_age_seconds) > 180
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest instant that the backup of {{ $labels.job }} can restore is {{ $value | humanizeDuration }} old."
+          runbook: docs/operating/MONITORING.md#cartwheelhistorybackupold
 
       - alert: CartwheelJobPaused
         expr: max by (job, task) (cartwheel_job_paused) == 1

@@ -16,6 +16,7 @@ pytestmark = needs_helm
 
 VARIABLE = {"name": "TZ", "value": "UTC"}
 POD = {"extraEnv": [VARIABLE], "serviceAccountName": "shop"}
+FOLLOW = {"follow": {"enabled": True}}
 MOST = LEAST | {
     "nodes": [{"id": node, "zone": f"zone-{node}"} for node in (1, 3, 4)],
     "settings": {"repair": {"hint_bytes_max": 1 << 31}, "listen": {"drain_ms": 9000}, "memory": {"budget": "60%"}},
@@ -24,7 +25,7 @@ MOST = LEAST | {
     "dynamodb": {"enabled": True},
     "networkPolicy": {"clients": []},
     "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
-    "backup": {"enabled": True, "target": "/backups/shop", "claim": "backups", "envSecret": "s3", **POD},
+    "backup": {"enabled": True, "target": "/backups/shop", "claim": "backups", "envSecret": "s3", **FOLLOW, **POD},
     "cli": {"enabled": True, "claim": "backups", "envSecret": "s3", **POD},
     "antiAffinity": "preferred",
     **POD,
@@ -135,6 +136,16 @@ def test_a_stuck_backup_ends_before_the_next_daily_backup():
     assert 0 < backup["spec"]["jobTemplate"]["spec"]["activeDeadlineSeconds"] < 24 * 3600
 
 
+def test_the_follower_is_admitted_as_a_backup_and_selects_no_pod_of_the_cron_job():
+    objects = {each["metadata"]["name"]: each for each in render(MOST)}
+    follower, job = objects["cartwheel-backup-follow"], pod_of(objects["cartwheel-backup"])
+    pod = pod_of(follower)
+    assert job["metadata"]["labels"].items() <= pod["metadata"]["labels"].items()
+    assert not follower["spec"]["selector"]["matchLabels"].items() <= job["metadata"]["labels"].items()
+    assert pod["spec"]["volumes"] == job["spec"]["volumes"]
+    assert render(LEAST | {"backup": {"enabled": True, "target": "s3://backups/shop"}}, "Deployment") == []
+
+
 def test_nested_settings_become_inline_tables():
     counter = {"bucket": "carts", "rules": [{"a.b": 1 << 31}, {}]}
     [configs] = render(LEAST | {"settings": {"extensions": {"counter": counter}}}, "ConfigMap")
@@ -162,6 +173,8 @@ def test_the_schema_has_each_section_of_the_settings():
         ({}, "cluster.id is empty"),
         (LEAST | {"nodes": [{"id": 1, "zone": "a"}, {"id": 2}]}, "only some nodes have a zone"),
         (LEAST | {"backup": {"enabled": True, "target": "/backups/shop"}}, "with backup.claim"),
+        (LEAST | {"backup": FOLLOW}, "needs backup.enabled"),
+        (LEAST | {"backup": {"follow": {"interval": 10}}}, "backup.follow.interval"),
         (LEAST | {"replicas": 5}, "replicas"),
         (LEAST | {"storage": {"classname": "ssd"}}, "classname"),
         (LEAST | {"storage": {"size": "50GB"}}, "storage.size"),

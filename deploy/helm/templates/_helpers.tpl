@@ -9,6 +9,12 @@ app.kubernetes.io/name: cartwheel-backup
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* The NetworkPolicy admits the follower as a backup, but its Deployment must not select the pods of the CronJob. */}}
+{{- define "cartwheel.followLabels" -}}
+{{ include "cartwheel.backupLabels" . }}
+app.kubernetes.io/component: follow
+{{- end }}
+
 {{- define "cartwheel.cliLabels" -}}
 app.kubernetes.io/name: cartwheel-cli
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -19,6 +19,20 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
+{{- define "cartwheel.backupPod" -}}
+{{ include "cartwheel.pod" . }}
+{{- with .Values.backup.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+volumes:
+  - name: keys
+    secret: { secretName: {{ .Release.Name }}-backup, defaultMode: 288 }
+  {{- with .Values.backup.claim }}
+  - name: backups
+    persistentVolumeClaim: { claimName: {{ quote . }} }
+  {{- end }}
+{{- end }}
+
 {{- $backup := .Values.backup }}
 {{- if $backup.enabled }}
 {{- if not (hasPrefix (ternary "s3://" "/backups/" (empty $backup.claim)) $backup.target) }}
@@ -40,10 +54,6 @@ spec:
         metadata:
           labels: {{- include "cartwheel.backupLabels" . | nindent 12 }}
         spec:
-          {{- include "cartwheel.pod" . | nindent 10 }}
-          {{- with $backup.serviceAccountName }}
-          serviceAccountName: {{ quote . }}
-          {{- end }}
           # A failed prune is repeated alone, so retries add no backups that would displace older ones.
           restartPolicy: OnFailure
           initContainers:
@@ -54,11 +64,33 @@ spec:
             - name: prune
               args: [backup, prune, {{ quote $backup.target }}, --keep, {{ quote $backup.keep }}]
               {{- include "cartwheel.backupContainer" . | nindent 14 }}
-          volumes:
-            - name: keys
-              secret: { secretName: {{ .Release.Name }}-backup, defaultMode: 288 }
-            {{- with $backup.claim }}
-            - name: backups
-              persistentVolumeClaim: { claimName: {{ quote . }} }
-            {{- end }}
+          {{- include "cartwheel.backupPod" . | nindent 10 }}
+{{- if $backup.follow.enabled }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ .Release.Name }}-backup-follow
+  labels: {{- include "cartwheel.backupLabels" . | nindent 4 }}
+spec:
+  replicas: 1
+  # A second follower would store all changes again.
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels: {{- include "cartwheel.followLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "cartwheel.followLabels" . | nindent 8 }}
+    spec:
+      # As process 1, the command ignores SIGTERM. It may be killed at any moment.
+      terminationGracePeriodSeconds: 1
+      containers:
+        - name: follow
+          args: [backup, follow, {{ quote $backup.target }}, --interval, {{ quote $backup.follow.interval }}]
+          {{- include "cartwheel.backupContainer" . | nindent 10 }}
+      {{- include "cartwheel.backupPod" . | nindent 6 }}
+{{- end }}
+{{- else if $backup.follow.enabled }}
+{{- fail "backup.follow.enabled needs backup.enabled, whose job prunes the target" }}
 {{- end }}
