@@ -21,6 +21,7 @@ from driver.cluster import Build
 
 import contents
 import contents_v2
+import contents_v3
 import table
 from cluster import ThreeNodes
 from node import DIRECTORIES, GOLDEN, HERE, ORIGINAL_ID, PASSWORD, PROGRAM, RELEASES, Node, activate, extract, until
@@ -43,6 +44,7 @@ def fill(node):
         contents.write(client, redis)
         node.command("user add ada --role read --bucket carts", stdin=PASSWORD)
         contents_v2.write(client, redis)
+        contents_v3.write(client)
         node.command("user add shop --certificate --role admin")
         access_key = node.command("user add-access-key shop")
         (node.directory / "access-key").write_text(access_key)
@@ -54,13 +56,14 @@ def fill(node):
     with node.serving(), node.client() as client, node.redis() as redis, node.dynamodb(access_key) as dynamodb:
         contents.write_more(client)
         contents_v2.write_more(client, redis)
+        contents_v3.write_more(client)
         table.write_more(dynamodb)
         (node.directory / "context").write_bytes(client.bucket("carts").get("siblings").context)
         node.command("backup create backup")
         node.command("backup key backup.key")
         node.command("backup create encrypted-backup --key-file backup.key")
         (node.directory / "export").mkdir()
-        for bucket in (*contents.BUCKETS, *contents_v2.BUCKETS, table.NAME):
+        for bucket in (*contents.BUCKETS, *contents_v2.BUCKETS, *contents_v3.BUCKETS, table.NAME):
             node.command(f"export {bucket} export/{bucket}{'' if bucket == 'files' else '.jsonl'}")
         # A crash leaves a write-ahead log to replay.
         node.kill(1)

@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 GOLDEN = HERE.parent / "golden"
 PROGRAM = Path(os.environ.get("CARTWHEEL", HERE.parents[1] / "target/debug/cartwheel")).resolve()
 # The cluster version of each release.
-RELEASES = {"1.0": 1, "1.1": 2}
+RELEASES = {"1.0": 1, "1.1": 2, "1.2": 3}
 # The parts of an archive that are data directories.
 DIRECTORIES = ["data", "cluster"]
 PATIENCE = 120

@@ -11,6 +11,7 @@ from driver.processes import snapshot
 
 import contents
 import contents_v2
+import contents_v3
 import table
 from cluster import ThreeNodes
 from node import DIRECTORIES, GOLDEN, ORIGINAL_ID, OTHER_ID, PASSWORD, PROGRAM, RELEASES, Node, activate, extract, until
@@ -60,6 +61,8 @@ def check_keys(node, version):
         contents.check(client, redis)
         if version >= 2:
             contents_v2.check(client, redis)
+        if version >= 3:
+            contents_v3.check(client)
 
 
 def check_script_and_table(node, release, is_restored):
@@ -187,7 +190,7 @@ def test_an_old_cluster_keeps_its_version_when_a_founder_returns_with_an_empty_d
     with cluster.serving(3), cluster.serving(1), cluster.serving(2):
         until(cluster, 3, "get default hinted -r 3", lambda output: "value" in output)
         assert cluster.active_version(3) == max(version, OLDEST)
-    marks = [mark.name for mark in cluster.directory.glob("data-*/cartwheel.version-*")]
+    marks = [max(cluster.data(node).glob("cartwheel.version-*")).name for node in cluster.founders]
     assert marks == [f"cartwheel.version-{max(version, OLDEST)}"] * 3
 
 
@@ -211,8 +214,10 @@ def test_the_exports_are_imported(release, version, empty_node):
         contents.buckets(client)
         if version >= 2:
             contents_v2.buckets(client)
+        if version >= 3:
+            contents_v3.buckets(client)
     for export in (release / "export").iterdir():
-        if export.stem in contents.BUCKETS | contents_v2.BUCKETS:
+        if export.stem in contents.BUCKETS | contents_v2.BUCKETS | contents_v3.BUCKETS:
             empty_node.command(f"import {export.stem} ../export/{export.name} --timeout 60s")
     check_keys(empty_node, version)
     if version >= 2:
