@@ -215,7 +215,7 @@ impl Cluster {
                 let command = self.asked(from, operation, &address, Action::Read(summary));
                 return self.execute(at, command);
             }
-            Mail::Acceptor(AcceptorItem { operation, address, stage, request }) => {
+            Mail::Acceptor(AcceptorItem { operation, address, stage, request, .. }) => {
                 let command = self.asked(from, operation, &address, Action::Acceptor(stage, request));
                 return self.execute(at, command);
             }

@@ -13,6 +13,7 @@ from pathlib import Path
 from threading import Event
 from urllib.request import urlopen
 
+from driver import stores
 from driver.cluster import positive
 from driver.processes import DATA, Failure, disk_bytes
 from driver.results import note
@@ -26,7 +27,8 @@ from traffic.checked_load import MixedLoad
 from validation.trends import CYCLES, Series, plot
 from validation.violations import until
 
-NODES, PATIENCE, MIB = 5, 300, 1 << 20
+NODES, REPLICAS, PATIENCE, MIB = 5, 3, 900, 1 << 20
+OLD_VALUE_BYTES = 4000
 # Small caches are full after the first cycle.
 SETTINGS = ("memory.budget=128MiB", "listen.dynamodb=0.0.0.0:7404")
 # A cycle is a burst of faults and then a calm. Closing an origin takes about five GC rounds in a row, or 22 minutes,
@@ -58,7 +60,7 @@ class ChangingNemesis(Nemesis):
     def commit(self, change: str) -> None:
         self.epoch += 1
         admin.commit(self.cluster, self.epoch, [change], admin.ANNOUNCED)
-        admin.settle(self.cluster, self.epoch, 120)
+        admin.settle(self.cluster, self.epoch, PATIENCE)
 
 
 def schedule(only: list[str] | None) -> Iterator[str]:
@@ -129,6 +131,15 @@ class Samples:
             raise Failure(f"these measurements keep growing: {growing}")
 
 
+def fill(cluster: Nodes, gigabytes: float) -> None:
+    """Gives each node so many random bytes that no client uses, but that rebuilds and rebalances must copy."""
+    keys = int(gigabytes * 1e9 / OLD_VALUE_BYTES * NODES / REPLICAS)
+    cluster.run("bucket", "create", "old")
+    stores.fill(cluster, stores.key_flags("old", "old", keys, OLD_VALUE_BYTES))
+    smallest = min(disk_bytes(cluster.data(node)) for node in cluster.founders)
+    note(f"{keys} old keys; the smallest data directory has {smallest / 1e9:.2f} GB")
+
+
 def soak(cluster: Nodes, options: Namespace) -> None:
     # Long faults outlast the failure detector. Node 1 never restarts, so a leak adds up there.
     nemesis = ChangingNemesis(cluster, (0.3, options.interval / 2), spared=1)
@@ -158,6 +169,7 @@ def arguments(add: Callable[..., object]) -> None:
     add("--minutes", type=positive, default=JUDGED_MINUTES, metavar="N", help="length of the load")
     add("--interval", type=positive, default=30, metavar="SECONDS", help="from one fault to the next")
     add("--rate", type=positive, default=200, metavar="N", help="most writes per second")
+    add("--gigabytes", type=float, default=0, metavar="N", help="old data on each node before the load begins")
     add("--faults", nargs="+", choices=KINDS, help="only these faults, in this order")
     add("--lose-writes", action="store_true", help="a planted loss, which must turn the check red")
     add("--plot", type=Path, default=DATA / "soak.svg", help="written during the run")
@@ -167,4 +179,6 @@ def run(options: Namespace) -> None:
     options.plot.parent.mkdir(parents=True, exist_ok=True)
     note(f"plot: {options.plot}")
     with founded(options, NODES, *SETTINGS) as cluster:
+        if options.gigabytes:
+            fill(cluster, options.gigabytes)
         soak(cluster, options)
