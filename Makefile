@@ -18,7 +18,7 @@ TESTED := --workspace --exclude cartwheel-benches --no-default-features
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
-FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally -p cartwheel-aggregate
+FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally -p cartwheel-aggregate -p cartwheel-outbox
 
 # Simulated clusters run in an optimised build of their own.
 SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
@@ -64,7 +64,7 @@ doc: setup ## build the documentation, with warnings denied
 
 test: setup ## run the tests that need no optimised build; faster where cargo-nextest is installed
 	cargo test $(TESTED) --no-run
-	@scripts/steps test-units+test-python test-processes test-idle
+	@scripts/steps test-units test-python test-processes test-idle
 	@echo '`make check` adds the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
@@ -86,7 +86,7 @@ test-python: setup ## run the tests in Python of `make test`: client, console, d
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test
 
-test-idle: setup ## run the test in Python of `make test` that needs an idle machine
+test-idle: setup ## run the tests in Python of `make test` that need an idle machine
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test-idle
 

@@ -80,7 +80,8 @@ def test_a_full_store_keeps_a_script_that_is_in_use(connect):
         return shas
 
     def survives_after_use(seconds):
-        used, idle, *_ = load(16)
+        # An eviction keeps the newest 14, so the scripts of an earlier try can't displace these.
+        used, idle, *_ = load(14)
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             assert isinstance(user(["EVALSHA", used, 0]), int)
