@@ -31,6 +31,8 @@ pub struct Drainer {
     pub closed_ms: u64,
     pub newest_ms: u64,
     beginning: Beginning,
+    /// The beginning in the last segment. Only this drainer knows of a later one.
+    stored_beginning: Beginning,
     written_ms: u64,
 }
 
@@ -44,7 +46,8 @@ impl Drainer {
             }
         }
         let Segment { written_ms, newest_ms, closed_ms, beginning, .. } = *segment;
-        Self { last, cursor: segment.cursor.clone(), trims, control, closed_ms, newest_ms, beginning, written_ms }
+        let (cursor, stored_beginning) = (segment.cursor.clone(), beginning);
+        Self { last, cursor, trims, control, closed_ms, newest_ms, beginning, stored_beginning, written_ms }
     }
 
     pub fn is_announced(&self) -> bool {
@@ -59,9 +62,12 @@ impl Drainer {
         }
     }
 
-    /// Whether the next page closes the floor, and so must have every acknowledged write (rule 15).
-    pub fn is_closing(&self) -> bool {
-        self.control.floor_ms > self.closed_ms
+    /// Whether the next page may wait for a change, and so may come from a cache.
+    pub fn may_wait(&self) -> bool {
+        // A page that closes the floor must have every acknowledged write (rule 15).
+        let is_closing = self.control.floor_ms > self.closed_ms;
+        // A request that closes the history knows no announcement. If its segment comes first, all keys are read anew.
+        !is_closing && self.beginning == self.stored_beginning
     }
 
     /// What a reader learns of the history whose bucket of segments has this id.
@@ -107,7 +113,7 @@ impl Drainer {
                 beginning = Beginning::At(newest_ms);
             }
         }
-        let has_news = !outboxes.is_empty() || (closed_ms, beginning) != (self.closed_ms, self.beginning);
+        let has_news = !outboxes.is_empty() || (closed_ms, beginning) != (self.closed_ms, self.stored_beginning);
         if !has_news && now.0.abs_diff(self.written_ms) < interval_ms {
             self.cursor = page.cursor;
             return Ok(None);

@@ -278,7 +278,7 @@ fn only_a_page_that_has_caught_up_closes_the_floor_and_begins_an_announced_histo
         |is_caught_up| Watched { events: Vec::new(), cursor: "next".into(), is_caught_up, has_unread_keys: None };
     let last = Segment { cursor: "last".into(), written_ms: 900, closed_ms: 500, ..Segment::default() };
     let mut drainer = Drainer::after(1, &last, Control { floor_ms: 700, ..Control::NEW });
-    assert!(drainer.is_closing());
+    assert!(!drainer.may_wait());
     assert_eq!(drainer.next_segment(&source, page(false), WallTime(1_000)), Ok(None));
     let closing = drainer.next_segment(&source, page(true), WallTime(1_000)).unwrap().unwrap();
     assert_eq!((closing.after_ms, closing.closed_ms, closing.beginning), (500, 700, Beginning::Unannounced));
@@ -288,6 +288,23 @@ fn only_a_page_that_has_caught_up_closes_the_floor_and_begins_an_announced_histo
     let first = drainer.next_segment(&source, page(true), WallTime(1_000)).unwrap().unwrap();
     let earliest = |dropped_ms| Drainer::after(2, &first, Control { dropped_ms, ..Control::NEW }).describe(BucketId(1));
     assert_eq!([earliest(0).earliest_ms, earliest(2_000).earliest_ms], [Some(1_000), Some(2_000)]);
+}
+
+#[test]
+fn an_announcement_is_stored_at_once_so_that_a_rival_continues_the_read_of_all_keys() {
+    let source = Bucket::default_bucket(3).with_history(60_000);
+    let page =
+        |is_caught_up| Watched { events: Vec::new(), cursor: "next".into(), is_caught_up, has_unread_keys: None };
+    let mut drainer = Drainer::after(1, &Segment { written_ms: 900, ..Segment::default() }, Control::NEW);
+    assert!(drainer.may_wait());
+    drainer.note_announcement();
+    assert!(!drainer.may_wait());
+    let stored = drainer.next_segment(&source, page(false), WallTime(1_000)).unwrap().unwrap();
+
+    let mut rival = Drainer::after(2, &stored, Control::NEW);
+    assert_eq!(rival.cursor, "next");
+    let first = rival.next_segment(&source, page(true), WallTime(1_100)).unwrap().unwrap();
+    assert_eq!(first.beginning, Beginning::At(1_100));
 }
 
 #[test]

@@ -47,7 +47,8 @@ impl Passes<'_> {
         let last = self.log.end(control.first.max(least)).await? - 1;
         let found = if last < FIRST_SEGMENT { Some((Segment::default(), 0)) } else { self.log.segment(last).await? };
         let (control, _) = self.log.control().await?;
-        let Some((segment, _)) = found.filter(|_| last.max(FIRST_SEGMENT) >= control.first) else {
+        let is_retained = last.max(FIRST_SEGMENT) >= control.first;
+        let (Some((segment, _)), true) = (found, is_retained) else {
             let cause = format!("it has not found the last segment of {}", self.log.bucket.name);
             return Err(RequestError::NotServing { node: self.log.node.node, cause });
         };
@@ -68,8 +69,7 @@ impl Passes<'_> {
             drainer.note_announcement();
         }
         self.trim(&source, &mut drainer.trims).await?;
-        // A page with a wait may come from a cache (rule 15).
-        let wait_ms = if drainer.is_closing() { 0 } else { Lag::POLL.as_millis() as u32 };
+        let wait_ms = if drainer.may_wait() { Lag::POLL.as_millis() as u32 } else { 0 };
         let watch = Watch { bucket: source.name.clone(), cursor: drainer.cursor.clone(), wait_ms, ..Watch::default() };
         let page = self.watches.outboxes(&watch, PAGE_TIMEOUT).await;
         // The name may have passed to another bucket during the read.
