@@ -1,7 +1,7 @@
 //! `cartwheel restore`.
 
 use std::num::NonZeroU64;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use cartwheel::message::client::UserDescription;
@@ -14,6 +14,7 @@ use super::backup::{Report, size};
 use crate::backup::{self, Location, Terminal};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 use crate::times;
 
@@ -84,6 +85,9 @@ impl Restore {
         }
         match (self.source.clone(), &self.bucket) {
             (None, Some(name)) => self.restore_from_history(name, target, format),
+            (Some(name), None) if !name.contains(['/', ':']) && !name.is_empty() && !Path::new(&name).exists() => {
+                Err(UsageError::NoBackupDirectory { name }.into())
+            }
             (source, _) => {
                 let location = Location { target: source.unwrap_or_default(), key_file: self.key_file.clone() };
                 self.restore_from_backup(&location, target, format)
@@ -132,7 +136,11 @@ impl Restore {
                     return Err(BackupError::NotAtInstant { backup: manifest.id, bucket: bucket.name.clone() }.into());
                 }
                 Some(_) => manifest.instant = None,
-                None => manifest.instant_note().iter().for_each(|note| output::note(&output::wrapped(note))),
+                None => {
+                    if let Some(note) = manifest.instant_note() {
+                        output::note(&output::wrapped(&note));
+                    }
+                }
             }
             if let Some(warning) = manifest.transaction_warning() {
                 output::note(&output::wrapped(&warning));

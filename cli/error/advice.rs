@@ -49,7 +49,8 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "An admin can grant the role: `cartwheel user grant NAME ROLE --bucket BUCKET`."
         }
         RequestError::UnknownBucket { .. } => {
-            "List the buckets with `cartwheel bucket list`, or create one with `cartwheel bucket create`."
+            "List the buckets with `cartwheel bucket list`, or create one with `cartwheel bucket create`. \
+             `cartwheel restore --bucket NAME` brings back a deleted bucket that had a history."
         }
         RequestError::BadContext(_) => {
             "A context is valid only for its key and cluster: read the key again with `cartwheel get -o json`."

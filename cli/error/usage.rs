@@ -46,6 +46,8 @@ pub enum UsageError {
     NoMember { node: NodeId },
     #[error("there is no bucket {name:?}: `cartwheel bucket list` shows the buckets")]
     NoBucket { name: String },
+    #[error("there is no directory {name}: to restore a bucket from its history, write `--bucket {name}`")]
+    NoBackupDirectory { name: String },
 
     #[error("repair is paused, so --wait would never end: run `cartwheel jobs resume repair`")]
     WaitForPause,

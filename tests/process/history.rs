@@ -121,6 +121,7 @@ async fn a_bucket_is_restored_to_a_time_and_after_its_truncation_or_deletion() {
         assert!(refused.replace('\n', " ").contains("but only 20"), "{refused}");
     }
     assert!(on(&cluster, "restore --bucket orders").await.stderr.contains("--at"));
+    assert!(on(&cluster, "restore orders --at 1m").await.stderr.contains("`--bucket orders`"));
 
     assert!(on(&cluster, "bucket truncate orders --yes").await.stderr.contains("restore"));
     assert_eq!(state(&cluster, "orders").await, "- - - -");
