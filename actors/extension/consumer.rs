@@ -185,7 +185,7 @@ impl<A: Actor<Context = Context<A>> + Handler<M>, M: Source> Consumer<A, M> {
                 Err(error @ RequestError::NotInHistory { .. }) => {
                     let key = self.cursor_key(share);
                     let cause = format!(
-                        "{error}; to give up the missed changes and go on, run `cartwheel delete {CURSORS} {key}`"
+                        "{error}; to skip the missed changes, reset the cursor with `cartwheel delete {CURSORS} {key}`"
                     );
                     if Instant::now() >= log_at {
                         tracing::error!(extension = state.name, cause, "a consumer can't go on in its history");

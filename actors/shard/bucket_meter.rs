@@ -105,7 +105,7 @@ impl BucketMeter {
             over_quota: sum(|usage| usage.over_quota),
             keys,
             bytes,
-            // Nobody could end an alert about the quota of a deleted bucket.
+            // An operator can't raise the quota of a deleted bucket, so its alert would never resolve.
             quota_bytes: if bucket.is_deleted() { 0 } else { bucket.quota_bytes },
         }
     }

@@ -72,7 +72,9 @@ pub async fn create(
         manifest.may_split_transactions |=
             !TransactionActivity::survey(target.client).await.has_rested_since(&activity);
     }
-    manifest.instant_note().iter().chain(&manifest.transaction_warning()).for_each(|note| repository.note(note));
+    for note in [manifest.instant_note(), manifest.transaction_warning()].iter().flatten() {
+        repository.note(note);
+    }
     // A complete backup without a bucket that was asked for would let `prune` delete the backups that have it.
     select(&mut manifest.buckets, &options.selection)?;
     repository.check_files(&manifest).await?;
@@ -141,7 +143,7 @@ async fn first_checkpoint(
 
 /// Keeps the selected buckets (all if `selection` is empty), and the internal buckets that a selected table needs.
 fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(), BackupError> {
-    // Segments and outboxes that are copied at different times would have gaps, so a restored history begins anew.
+    // Segments and outboxes that are copied at different times would have gaps, so a restore starts a new history.
     buckets.retain(|bucket| !bucket.holds_history() && !bucket.is_deleted());
     if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
         return Err(BackupError::NoSuchBucket { bucket: name.clone() });

@@ -40,7 +40,7 @@ pub async fn restore_bucket(
     let mut transactions = transaction_segments(manifest);
     let of_bucket = Manifest {
         buckets: vec![original.clone()],
-        instant: manifest.instant.clone().filter(|_| manifest.is_at_instant(original.id)),
+        instant: if manifest.is_at_instant(original.id) { manifest.instant.clone() } else { None },
         ..manifest.without(|index, segment| index.keyspace != original.keyspace() || !segment.may_have(original.id))
     };
     let (manifest, mut gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;

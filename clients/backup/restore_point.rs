@@ -32,7 +32,9 @@ pub async fn restore_point(
     let (cluster, mut ranges, mut next) = (newest.cluster.clone(), Vec::new(), Some(newest));
     while let Some(manifest) = next.take() {
         repository.check_same_cluster(&manifest, &cluster)?;
-        if let Some(instant) = manifest.instant.as_ref().filter(|_| manifest.is_finished) {
+        if manifest.is_finished
+            && let Some(instant) = &manifest.instant
+        {
             let links = links(repository, &manifest.id).await?;
             if instant.time_ms == time_ms {
                 return Ok(manifest);

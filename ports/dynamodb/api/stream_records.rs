@@ -26,8 +26,12 @@ pub fn record_of(
     };
     let keys = item.iter().filter(|(name, _)| is_key_attribute(name, &table.schema.key));
     let keys = Item::from_iter(keys.map(|(name, value)| (name.clone(), value.clone())));
-    let old = old.as_ref().filter(|_| matches!(stream.view, StreamView::OldImage | StreamView::NewAndOldImages));
-    let new = new.as_ref().filter(|_| matches!(stream.view, StreamView::NewImage | StreamView::NewAndOldImages));
+    let (old, new) = match stream.view {
+        StreamView::KeysOnly => (None, None),
+        StreamView::OldImage => (old.as_ref(), None),
+        StreamView::NewImage => (None, new.as_ref()),
+        StreamView::NewAndOldImages => (old.as_ref(), new.as_ref()),
+    };
     let (segment, index) = change.position;
 
     let mut data = Object::default();
