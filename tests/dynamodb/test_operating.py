@@ -326,7 +326,7 @@ def test_a_salvage_brings_back_and_indexes_items_also_if_a_disabled_time_to_live
         table = create_table(client, Tags=[{"Key": "team", "Value": "shop"}])
         eventually(lambda: "cursor/" in lost.run("list", "@tables"))
         set_time_to_live(client, table, enabled=True)
-        expires = int(time.time()) + 6
+        expires = int(time.time()) + 12
         items = [*ITEMS, item("a", color="red", expires=expires)]
         put(client, table, *items)
         set_time_to_live(client, table, enabled=False)

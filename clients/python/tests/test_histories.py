@@ -62,12 +62,12 @@ def test_each_change_comes_once_with_its_old_and_new_value(cartwheel: Client) ->
 def test_a_reader_fails_rather_than_skip_changes(
     cartwheel: Client, cartwheel_cluster: LocalCluster
 ) -> None:
-    with pytest.raises(NotInHistory, match="it has none"):
+    with pytest.raises(NotInHistory, match="only a linearizable bucket or a table can have one"):
         next(cartwheel.bucket("default").history())
     orders = cartwheel.create_bucket("interrupted", linearizable=True, history=3600)
     cursor = next(orders.history()).cursor
     for history in ("off", "1h"):
-        cartwheel_cluster.run("bucket", "update", "interrupted", f"--history={history}")
+        cartwheel_cluster.run("bucket", "update", "interrupted", f"--history={history}", "--yes")
     with pytest.raises(NotInHistory, match="without a cursor"):
         next(orders.history(cursor=cursor))
 
