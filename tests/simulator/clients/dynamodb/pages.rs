@@ -129,7 +129,7 @@ impl<'a> PagedRead<'a> {
         loop {
             let (span, page) = sdk.access(self.table, operation, &request).await;
             let page = page?;
-            if let Err(fault) = self.add_page(&page, &mut items) {
+            if let Err(fault) = self.add_page(&page, span, &mut items) {
                 cluster.fail(format!("the {operation} {request} of {span:?} {fault}: {page} after {}", json!(items)));
                 return None;
             }
@@ -147,9 +147,12 @@ impl<'a> PagedRead<'a> {
         }
     }
 
-    fn add_page(&self, page: &Value, items: &mut Vec<Value>) -> Result<(), &'static str> {
+    fn add_page(&self, page: &Value, span: Span, items: &mut Vec<Value>) -> Result<(), &'static str> {
         let new = elements(&page["Items"]);
-        if new.len() > self.limit || new.len() < self.limit && page.get("LastEvaluatedKey").is_some() {
+        let is_short = new.len() < self.limit && page.get("LastEvaluatedKey").is_some();
+        // A query returns its progress after five seconds (DYNAMODB.md).
+        let may_be_progress = self.partition.is_some() && span.ended >= span.asked + Duration::from_secs(5);
+        if new.len() > self.limit || is_short && !may_be_progress {
             return Err("is neither full nor the last page");
         }
         for (position, item) in new.iter().enumerate() {
