@@ -67,8 +67,6 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
                 | Feature::Generations
                 | Feature::SingleNode
                 | Feature::TailLatency
-                // It only adds minutes in which no client sends anything.
-                | Feature::TombstoneGc
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();

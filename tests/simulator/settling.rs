@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel::background::CompactionPhase;
 use cartwheel::layout::LayoutState;
+use cartwheel::store::index::TombstoneEntry;
 use cartwheel::store::{Family, StoredKey};
 use cartwheel::time::WallTime;
 use cartwheel::version::Record;
@@ -73,8 +74,17 @@ fn compacting(fault_injector: &FaultInjector) -> Option<String> {
         let layout = LayoutState::parse(&disk.layout()?).ok()?;
         let (state, requested) = (disk.mark().compaction?, layout.epoch.metadata.erase_before_ms.map(WallTime));
         let has_work = state.following(requested, layout.epoch.number).phase != CompactionPhase::Done;
-        (has_work && !placement.is_settled_without(node))
-            .then(|| format!("the job compaction of node {node} is at {state:?}"))
+        if !has_work || placement.is_settled_without(node) {
+            return None;
+        }
+        let image = disk.store.memory().snapshot();
+        let entries = image.entries(Family::Index).filter(|(entry, _)| TombstoneEntry::ALL.contains(*entry));
+        let mut tombstones = entries.filter_map(|(entry, _)| TombstoneEntry::parse(entry));
+        let awaited = tombstones.find(|entry| entry.time == TombstoneEntry::SWEPT).map(|entry| {
+            let bucket = layout.epoch.metadata.buckets.iter().find(|bucket| bucket.id == entry.key.bucket());
+            format!(", and awaits the purge of {:?} in {bucket:?}", entry.key)
+        });
+        Some(format!("the job compaction of node {node} is at {state:?}{}", awaited.unwrap_or_default()))
     })
 }
 

@@ -27,6 +27,7 @@ const PATIENCE: Duration = secs(45);
 const PAGE_ITEMS: usize = 5;
 
 pub(in crate::clients) async fn audit_tables(cluster: &Cluster) {
+    purge_deleted_tables(cluster).await;
     if tables::all(cluster).is_empty() {
         return;
     }
@@ -44,6 +45,16 @@ pub(in crate::clients) async fn audit_tables(cluster: &Cluster) {
         if let Err(error) = shorten_feed(&client, &table.name).await {
             cluster.fail(format!("the feed retention of {} can't be changed: {error}", table.name));
         }
+    }
+}
+
+/// The feed of a deleted table can't be shortened, and an erasure would wait an hour for its tombstones.
+async fn purge_deleted_tables(cluster: &Cluster) {
+    let newest = cluster.history.borrow().metadata.last().map(|(_, metadata)| metadata.buckets.clone());
+    for table in newest.iter().flatten().filter(|bucket| bucket.table.is_some() && bucket.is_deleted()) {
+        let client = cluster.library_client(cluster.serving(), 4, None).await;
+        // Its retention may have ended meanwhile. After any other failure, the stores do not settle.
+        let _ = client.delete_bucket(&table.name).await;
     }
 }
 
