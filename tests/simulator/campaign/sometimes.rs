@@ -6,6 +6,7 @@ pub(super) const RUNS_FOR_SOMETIMES: u64 = 80;
 /// What takes ten times as many runs. For example, a node has to exchange with all others between the copy of its store and its return.
 pub(super) const SELDOM: &[&str] = &[
     "command: restore of a backup to a time",
+    "the records of a DynamoDB stream",
     "a store with a closed generation",
     "a store whose peers knew that it was rolled back",
     "an old snapshot that was restored",

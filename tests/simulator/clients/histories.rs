@@ -6,9 +6,10 @@ use cartwheel::cdc::HistoryCursor;
 use cartwheel::limits::HISTORY_RETENTIONS_MS;
 use cartwheel::message::client::HistoryClose;
 use cartwheel_client::{Bucket, BucketPolicy, BucketUpdate, Change, Client, ConflictRule, Error, RequestError};
-use futures::future::{OptionFuture, join, join_all, join4};
+use futures::future::{OptionFuture, join, join_all, join3, join4};
 
 use super::cluster::Cluster;
+use super::dynamodb::consume_stream;
 use super::history_restores::{back_up, restore};
 use super::typed_worker::Workload;
 use crate::checker::changes::{check_chains, check_closing, check_writes, ends_at};
@@ -55,7 +56,8 @@ pub(super) async fn connect(cluster: &Cluster, dice: &mut Dice) -> Option<Client
 pub(super) async fn use_histories(cluster: &Cluster, features: &Features, load: &Workload) {
     let named = |role: &str| cluster.named(format!("{} of histories: {role}", cluster.name()));
     let writers = join(write(named("writer 1"), load), write(named("writer 2"), load));
-    let readers = join(follow(named("reader"), load.until), close(named("closer"), load.until));
+    let stream = OptionFuture::from(load.has_dynamodb.then(|| consume_stream(named("consumer"), load.until)));
+    let readers = join3(follow(named("reader"), load.until), close(named("closer"), load.until), stream);
     let backups = features.has(Feature::Backups).then(|| back_up(named("follower"), load.until));
     let restores = join(restore(named("restorer"), load.until), OptionFuture::from(backups));
     join4(operate(named("operator"), features, load.until), writers, readers, restores).await;

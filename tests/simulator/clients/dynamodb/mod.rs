@@ -7,6 +7,7 @@ mod jobs;
 mod lists;
 mod pages;
 mod sdk;
+mod streams;
 mod tables;
 
 use super::cluster::Cluster;
@@ -18,6 +19,7 @@ use crate::time::millis;
 pub(super) use audit::audit_tables;
 pub(super) use commands::change_table;
 pub use sdk::{Call, DYNAMODB_PORT, Failure, Sdk};
+pub(super) use streams::consume_stream;
 pub use tables::table_definition;
 
 /// A call costs a connection, and an indexed write several writes, so this worker rests longer than the others.

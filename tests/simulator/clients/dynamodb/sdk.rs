@@ -67,7 +67,7 @@ impl Failure {
         matches!(self, Self::NoReply) || self.is("InternalServerError")
     }
 
-    fn is_retried(&self) -> bool {
+    pub(super) fn is_retried(&self) -> bool {
         let is_transient = self.is("ServiceUnavailable") || self.is("ThrottlingException");
         is_transient || self.is_in_doubt() || matches!(self, Self::NotSent)
     }

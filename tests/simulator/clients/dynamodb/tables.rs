@@ -22,6 +22,9 @@ pub(super) const LISTS: &str = "lists";
 /// The table with indexes through which jobs pass, in one run of three.
 pub(super) const JOBS: &str = "jobs";
 
+/// The table with indexes and a stream, in the runs with histories.
+pub(super) const EVENTS: &str = "events";
+
 pub(super) const PARTITION_KEYS: [&str; 2] = ["p", "p/q"];
 const SORT_KEYS: [&str; 3] = ["a", "ab", "b"];
 
