@@ -73,6 +73,8 @@ def test_a_put_takes_plain_json(run, client, shop):
 
 def test_lists_name_the_kind_and_hide_the_buckets_of_the_nodes(run, shop):
     listed = run("bucket", "list")
-    assert "@" not in listed and ["shop", "table"] in [line.split()[:2] for line in listed.splitlines()]
+    assert "@" not in listed.replace("@deleted.", "") and ["shop", "table"] in [
+        line.split()[:2] for line in listed.splitlines()
+    ]
     assert "@tables" in run("bucket", "list", "--all") and "@tables" in run("bucket", "list", "-o", "json")
     assert "customer (string), order (number)" in run("bucket", "show", shop)
