@@ -66,7 +66,7 @@ impl Drainer {
     pub fn may_wait(&self) -> bool {
         // A page that closes the floor must have every acknowledged write (rule 15).
         let is_closing = self.control.floor_ms > self.closed_ms;
-        // A request that closes the history knows no announcement. If its segment comes first, all keys are read anew.
+        // A request that closes the history knows no announcement. If its segment comes first, the scan restarts.
         !is_closing && self.beginning == self.stored_beginning
     }
 

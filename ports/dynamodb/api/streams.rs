@@ -34,7 +34,7 @@ async fn find(store: &impl Store, arn: &str) -> Result<(Table, TableStream), Err
     if let Some(found) = store.table(name, Access::Read).await?.and_then(with_stream) {
         return Ok(found);
     }
-    // A consumer gives up after this error, and the stream may be new to this node.
+    // A consumer does not retry this error, and the stream may be new to this node.
     store.refresh_tables().await?;
     store.table(name, Access::Read).await?.and_then(with_stream).ok_or_else(|| not_found("Stream", arn))
 }

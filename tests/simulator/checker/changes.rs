@@ -40,7 +40,7 @@ pub(crate) fn check_chains(changes: &[Change], had_wrong_clocks: bool) -> Result
     Ok(last)
 }
 
-/// Expiries don't count, since a table derives them anew without a change.
+/// Expiries don't count, since a table recomputes them without a change.
 pub(crate) fn ends_at(change: &Change, value: Option<&Value>, version: u64) -> bool {
     let contents = |value: &Value| (value.bytes.clone(), value.attributes.clone());
     change.new_version == version && change.new.as_ref().map(contents) == value.map(contents)
