@@ -30,7 +30,7 @@ use crate::server::feed::Watches;
 const ASSIGNMENT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The least time between the starts of two passes that have caught up, so that changes share a segment.
-const PASS_INTERVAL: Duration = Duration::from_millis(25);
+const PASS_INTERVAL: Duration = Duration::from_millis(50);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
