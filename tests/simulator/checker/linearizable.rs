@@ -53,9 +53,12 @@ impl Model for Register {
 impl Register {
     /// `None` if the call can't have its result in this state.
     fn after(mut self, call: &RegisterCall, lag: Duration) -> Option<Self> {
-        // The client may know the version of a write of unknown outcome from an error that tells no bucket id.
-        if let (Expects::Version(version @ 1..), Told::Written(..) | Told::Unknown) = (&call.expects, &call.told) {
-            self = self.shown(*version, None)?;
+        // The client may know the version of a write of unknown outcome from an error that tells no bucket id, or from a
+        // get that a rollback has undone.
+        if let Expects::Version(version @ 1..) = call.expects
+            && matches!(call.told, Told::Written(..) | Told::Applied(_) | Told::Unknown)
+        {
+            self = self.shown(version, None)?;
         }
         let holds = match &call.expects {
             Expects::Anything => true,
@@ -227,4 +230,24 @@ fn check_backups(calls: &Calls<'_>, ids: &BucketIds<'_>) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::secs;
+
+    #[test]
+    fn a_transaction_may_expect_the_version_of_a_write_of_unknown_outcome_and_no_older_one() {
+        let call = |second, does, expects, told| {
+            let (asked, ended) = (secs(second), secs(second + 1));
+            RegisterCall { key: "key".to_owned(), asked, ended, does, expects, told, context: Default::default() }
+        };
+        let put = |second, value: &str, told| call(second, Does::Put(value.to_owned(), None), Expects::Anything, told);
+        let (first, second) = (put(0, "first", Told::Written(5, None)), put(2, "second", Told::Unknown));
+        let get = call(4, Does::Get, Expects::Anything, Told::Value(Some("second".to_owned())));
+        let delete = |version| call(6, Does::Delete, Expects::Version(version), Told::Applied(None));
+        assert_eq!(check_register(&[&first, &second, &get, &delete(6)]), Ok(()));
+        assert!(check_register(&[&first, &second, &get, &delete(5)]).is_err());
+    }
 }
