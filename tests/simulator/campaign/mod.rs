@@ -8,6 +8,7 @@ mod swarm;
 mod totals;
 
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
@@ -28,7 +29,10 @@ pub fn campaign(
     let next = || seeds.lock().unwrap_or_else(PoisonError::into_inner).next();
     let work = || {
         while let Some(seed) = next() {
-            let report = simulation(seed).run();
+            let report = catch_unwind(AssertUnwindSafe(|| simulation(seed).run())).unwrap_or_else(|panic| {
+                eprintln!("seed {seed} has panicked");
+                resume_unwind(panic)
+            });
             done(&report);
             totals.lock().unwrap_or_else(PoisonError::into_inner).add(report);
         }

@@ -30,7 +30,7 @@ impl Wires {
                     sleep(BACKLOG_PAUSE).await;
                     continue;
                 }
-                let connected = TcpStream::connect(address).await.inspect_err(|_| self.backlogs().refused(port));
+                let connected = TcpStream::connect(address).await.inspect_err(|_| self.backlogs().leave(port));
                 // A fault that began while the request was on its way has taken it along.
                 if connected.is_ok() || !attempt.is_lost() {
                     attempt.end(&connected);

@@ -11,6 +11,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use cartwheel_actors::runtime::{Arriving, Listener, Network, Stream};
@@ -76,8 +77,13 @@ impl Listener for SimulatedListener {
         Box::pin(async move {
             let mut accepted = pin!(self.listener.accept());
             let accepted = poll_fn(|context| {
-                self.wires.backlogs().clear(self.port);
-                accepted.as_mut().poll(context)
+                let polled = accepted.as_mut().poll(context);
+                // Only an accept that waits proves the backlog empty.
+                match polled {
+                    Poll::Pending => self.wires.backlogs().clear(self.port),
+                    Poll::Ready(_) => self.wires.backlogs().leave(self.port),
+                }
+                polled
             });
             let (stream, address) = accepted.await?;
             let wire = self.wires.end(stream, true)?;

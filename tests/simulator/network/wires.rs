@@ -301,7 +301,7 @@ impl Backlogs {
         has_room
     }
 
-    pub fn refused(&self, port: (IpAddr, u16)) {
+    pub fn leave(&self, port: (IpAddr, u16)) {
         self.counts().entry(port).and_modify(|count| *count = count.saturating_sub(1));
     }
 
