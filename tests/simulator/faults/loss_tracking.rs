@@ -102,10 +102,10 @@ impl FaultInjector {
                 continue;
             }
             for Submitted { at, key, record } in submitted {
-                self.history.borrow_mut().records_written += 1;
                 let Ok(stored) = StoredKey::parse(key) else {
                     continue;
                 };
+                *self.history.borrow_mut().records_written.entry(stored.bucket()).or_default() += 1;
                 let key = self.ledger.placement().key(&stored);
                 let (Some(key), Ok(record)) = (key, Record::decode(&record)) else {
                     continue;

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
@@ -169,8 +170,8 @@ pub struct History {
     pub faults: BTreeMap<&'static str, u64>,
     /// By key and context, the values that it is known to cover.
     pub(crate) contexts: BTreeMap<(BucketKey, Vec<u8>), BTreeSet<String>>,
-    /// How many records all stores were given.
-    pub(crate) records_written: u64,
+    /// How many records of each bucket all stores were given.
+    pub(crate) records_written: BTreeMap<BucketId, u64>,
     /// How many operations were begun.
     pub(crate) begun: u64,
     /// How many clients were made.
