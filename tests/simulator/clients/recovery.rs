@@ -6,7 +6,7 @@ use cartwheel::health::{Cause, Health, Observations, Verdict};
 use cartwheel::keyspace::Replication;
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{ClusterDescription, JobChange, MemberChange, StagedChange};
+use cartwheel::message::client::{ClusterDescription, JobChange, JobKind, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
@@ -22,6 +22,9 @@ const RECOVERY_MAX: Duration = secs(100);
 
 /// A change that is open for this long may wait for the rest of a cancellation whose outcome was unknown.
 const CANCEL_AGAIN_AFTER: Duration = secs(20);
+
+/// A throttle of 20 kB a second lets the drain of a long run's histories take minutes.
+const UNTHROTTLE_AFTER: Duration = secs(50);
 
 pub(super) async fn recover(cluster: &Cluster, load: &Workload) {
     while !cluster.progress.are_faults_over() {
@@ -103,13 +106,18 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
     };
     let commit = async || {
         let mut committed = client.commit_layout().await;
-        if committed.as_ref().is_err_and(|error| error.to_string().contains("third site")) {
+        // `reset_replication` lowers the n of all buckets of a keyspace on purpose.
+        let is_intended = |refusal: String| refusal.contains("third site") || refusal.contains("share the keyspace");
+        if committed.as_ref().is_err_and(|error| is_intended(error.to_string())) {
             committed = client.force_layout().await;
         }
         cluster.command("command: commit", "", committed);
     };
     for kind in seen.cluster.all_paused_jobs() {
         commands.change_job(kind, JobChange::Resume).await;
+    }
+    if waited > UNTHROTTLE_AFTER && !seen.cluster.draining.is_empty() {
+        commands.change_job(JobKind::Cleanup, JobChange::Unthrottle).await;
     }
     let lost = cluster.history.borrow().lost.first().copied().map(NodeId);
     let is_listed =

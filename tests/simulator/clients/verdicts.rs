@@ -93,6 +93,8 @@ impl Check<'_> {
             return Ok(());
         }
         let others = Vec::from_iter(self.clients.iter().map(|(node, _)| node.0).filter(|node| *node != healthy.0));
+        // Random stalls can make a busy disk an outlier, which `health` is right to name.
+        self.cluster.inject(self.cluster.now(), Fault::SteadyDisks);
         let mut judged = Ok(());
         for hung in [vec![last.0], others.clone()] {
             self.cluster.inject(self.cluster.now(), Fault::StickSyncs(hung.clone()));
