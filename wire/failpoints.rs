@@ -586,6 +586,10 @@ planted_bugs! {
     CommitBelowItsKeys,
     /// An expiry leaves no change in the outbox.
     ExpireWithoutAChange,
+    /// A DynamoDB stream has a record for a put that leaves its item as it was.
+    StreamUnchangedItems,
+    /// `backup follow` copies no changes while it creates a backup.
+    PauseTheFollower,
     /// A transaction commits without a look at the floors of its histories.
     CommitBelowTheFloor,
     /// A drainer closes the floor with a page of the feed that has not caught up.

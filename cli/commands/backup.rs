@@ -190,14 +190,15 @@ impl Follow {
     /// Needs no handler for signals, since every file appears atomically.
     async fn run(self, target: &Target) -> Result<(), Failure> {
         let repository = self.location.open(true)?;
-        let mut follower = Follower::new(BackupOptions {
+        let options = BackupOptions {
             rate: None,
             selection: BTreeSet::new(),
             is_full: false,
             is_best_effort: false,
             prepare_timeout: Duration::from_secs(3600),
-        });
+        };
         let (interval, mut failures, mut has_begun) = (self.interval.max(Self::INTERVAL_MIN), 0, false);
+        let mut follower = Follower::new(options, interval);
         backup::on_cluster(target, async |cluster| {
             loop {
                 let began = Instant::now();

@@ -142,6 +142,13 @@ impl Restore {
                     }
                 }
             }
+            for name in cartwheel_backup::ended_buckets(&repository, &manifest).await? {
+                if self.bucket.as_ref().is_none_or(|wanted| *wanted == name) {
+                    output::note(&output::wrapped(&format!(
+                        "warning: {name} was deleted or truncated, or lost its history, before this instant. It is restored as it was just before that."
+                    )));
+                }
+            }
             if let Some(warning) = manifest.transaction_warning() {
                 output::note(&output::wrapped(&warning));
             }

@@ -1,6 +1,6 @@
 //! The choice of a backup and of an instant in its range.
 
-use crate::change_files::{Link, links};
+use crate::change_files::{ChangeFile, Link, links};
 use crate::error::{BackupError, ranges_as_text};
 use crate::manifest::Manifest;
 use crate::repository::Repository;
@@ -59,6 +59,22 @@ fn moved(mut manifest: Manifest, time_ms: u64, link: &Link) -> Manifest {
         (instant.time_ms, instant.last_file) = (time_ms, link.checksum.clone());
     }
     manifest
+}
+
+/// The names of the buckets whose histories had ended before the manifest's instant, by a deletion, a truncation or an
+/// update. A restore gets them as they were at that end.
+pub async fn ended_buckets(repository: &Repository, manifest: &Manifest) -> Result<Vec<String>, BackupError> {
+    let Some(instant) = &manifest.instant else {
+        return Ok(Vec::new());
+    };
+    let links = links(repository, &manifest.id).await?;
+    // The restore reports a missing file.
+    let Some(last) = links.iter().find(|link| link.checksum == instant.last_file) else {
+        return Ok(Vec::new());
+    };
+    let file = ChangeFile::after(repository, last).await?;
+    let ended = manifest.buckets.iter().filter(|own| instant.buckets.contains(&own.id) && !file.has(own.id));
+    Ok(ended.map(|own| own.name.clone()).collect())
 }
 
 /// The newest instant that a backup can restore, in milliseconds since 1970; `None` if it has none.

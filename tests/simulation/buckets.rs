@@ -204,6 +204,11 @@ fn a_node_that_has_missed_a_truncation_acknowledges_no_write_to_the_deleted_buck
 }
 
 #[test]
+fn a_follower_goes_on_copying_changes_while_it_creates_a_backup() {
+    crate::seeds::assert_clean(crate::cases::histories::followed_beside_a_backup);
+}
+
+#[test]
 fn no_increment_waits_for_a_bucket_that_was_truncated() {
     crate::seeds::assert_clean(crate::cases::truncations::beside_increments);
 }

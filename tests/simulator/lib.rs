@@ -64,7 +64,7 @@ mod trace;
 pub use clients::{
     Call, ClientResult, Cluster, DYNAMODB_PORT, Failure, REDIS_PORT, RecordedBucket, RecordedClient, RecordedDelete,
     RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, Sdk,
-    WriteJournal, change_layouts, change_member, check_tail_latency, table_definition, work,
+    WriteJournal, change_layouts, change_member, check_tail_latency, follow_beside_a_backup, table_definition, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

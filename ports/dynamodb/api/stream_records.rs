@@ -1,6 +1,7 @@
 //! The changes of a table's history as the records of a stream.
 
 use cartwheel_items::{Item, decode_item, is_key_attribute, item_size};
+use cartwheel_wire::failpoints::{self, PlantedBug};
 use cartwheel_wire::message::client::{ChangeCause, KeyChange, Sibling};
 use cartwheel_wire::table::{StreamView, TableStream};
 use serde_json::json;
@@ -20,7 +21,9 @@ pub fn record_of(
     let (old, new) = (image(change.old.as_ref())?, image(change.new.as_ref())?);
     let (name, item) = match (&old, &new) {
         (None, Some(new)) => ("INSERT", new),
-        (Some(old), Some(new)) if old != new => ("MODIFY", new),
+        (Some(old), Some(new)) if old != new || failpoints::is_planted(PlantedBug::StreamUnchangedItems) => {
+            ("MODIFY", new)
+        }
         (Some(old), None) => ("REMOVE", old),
         _ => return Ok(None),
     };

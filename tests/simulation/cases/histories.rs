@@ -1,4 +1,4 @@
-//! Histories under wrong clocks, and at a node that has missed a truncation.
+//! Histories under wrong clocks, at a node that has missed a truncation, and beside a slow backup.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,7 +6,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::{HistoryClose, HistoryClosed};
 use cartwheel_client::{BucketPolicy, Change, Client, ConflictRule, Error};
-use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
+use cartwheel_simulation::{
+    ClientResult, Cluster, Fault, MachineFault, Simulation, follow_beside_a_backup, links, millis, secs,
+};
 use futures::future::{join, join_all, try_join, try_join_all};
 
 /// Each transaction writes both buckets, and only the first is closed.
@@ -52,6 +54,15 @@ pub fn written_after_a_missed_truncation(seed: u64) -> Simulation {
                 }
             }
         }
+        purge_buckets(&clients[0]).await
+    })
+}
+
+pub fn followed_beside_a_backup(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("a follower that creates a backup").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        follow_beside_a_backup(&cluster, &clients[0], BUCKETS).await?;
         purge_buckets(&clients[0]).await
     })
 }

@@ -294,6 +294,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CloseBelowTheNewestChange, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::UndoOnlyUntilTheCopy, Only(&[History, NewestVersion, Fault(Hold)])),
     (PlantedBug::WriteADeletedBucket, In(cases::histories::written_after_a_missed_truncation)),
+    (PlantedBug::StreamUnchangedItems, Only(&[History, NewestVersion, DynamoDb])),
+    (PlantedBug::PauseTheFollower, In(cases::histories::followed_beside_a_backup)),
     (PlantedBug::ExpireWithoutAChange, Only(&[History, NewestVersion, Registers, Expiry])),
     (
         PlantedBug::ReadAllWithoutTombstones,

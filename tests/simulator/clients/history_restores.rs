@@ -4,6 +4,7 @@
 //! serial order: the times of a key's changes don't fall, and all changes of a transaction have the same time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use cartwheel::key::BucketId;
@@ -11,16 +12,18 @@ use cartwheel::message::client::HistoryClose;
 use cartwheel::time::WallTime;
 use cartwheel_backup::{BackupOptions, Follower, Manifest, PruneOptions, Repository, RestoreOptions, Target, ms_of};
 use cartwheel_client::{BucketPolicy, Bytes, Change, ChangeCause, Client, Error};
-use futures::future::try_join_all;
+use futures::future::{join, try_join_all};
 use tokio::time::timeout;
 
 use super::backups::{Machine, run};
-use super::cluster::Cluster;
+use super::cluster::{ClientResult, Cluster};
 use super::histories::{KEYS, connect};
 use crate::checker::changes::cut;
 use crate::dice::Dice;
 use crate::history::{AUDITED, Span};
 use crate::time::{millis, secs};
+
+const FOLLOW_INTERVAL: Duration = millis(300);
 
 type Values = BTreeMap<Bytes, Bytes>;
 
@@ -71,13 +74,13 @@ pub(super) async fn back_up(cluster: Cluster, until: Duration) {
     let repository = Repository::new("followed", machine.clone(), machine);
     let selection = BTreeSet::from_iter(dice.one_in(2).then(|| AUDITED.to_owned()));
     let options = || backup_options(selection.clone());
-    let (mut follower, since) = (Follower::new(options()), cluster.now());
+    let (mut follower, since) = (Follower::new(options(), FOLLOW_INTERVAL), cluster.now());
     while cluster.now() < until {
         cluster.sleep(millis(dice.below(1_500))).await;
         let Some(client) = connect(&cluster, &mut dice).await else { continue };
         let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
         match dice.below(8) {
-            0 => follower = Follower::new(options()),
+            0 => follower = Follower::new(options(), FOLLOW_INTERVAL),
             1 => {
                 _ = run(&cluster, "command: backup create", cartwheel_backup::create(&target, &repository, &options()))
                     .await
@@ -101,6 +104,49 @@ pub(super) async fn back_up(cluster: Cluster, until: Duration) {
             Err(error) => cluster.fail(format!("a followed instant can't be restored: {error}")),
         }
     }
+}
+
+/// Truncates one of two buckets with a history, for which the follower creates a backup. That backup is slow, and a write
+/// to the other bucket must be restorable long before its end.
+pub async fn follow_beside_a_backup(cluster: &Cluster, client: &Client, [kept, truncated]: [&str; 2]) -> ClientResult {
+    let (mut dice, machine) = (cluster.dice(), Machine::new(cluster));
+    let repository = Repository::new("followed", machine.clone(), machine);
+    let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
+    let slow = BackupOptions { rate: NonZeroU64::new(2_000), ..backup_options(BTreeSet::new()) };
+    let mut follower = Follower::new(slow, FOLLOW_INTERVAL);
+    follower.step(&target, &repository).await?;
+    let first = cartwheel_backup::restore_point(&repository, None, None).await?.id;
+
+    client.bucket(truncated).put("before", "value").await?;
+    client.truncate_bucket(truncated).await?;
+    for key in 0..8 {
+        client.bucket(kept).put(key.to_string(), Vec::from_iter((0..4_000).map(|_| dice.below(256) as u8))).await?;
+    }
+    // The id of the newest backup, the buckets that have ended in it, and whether it has the two keys.
+    let restorable = async || -> Result<_, Box<dyn std::error::Error>> {
+        let manifest = cartwheel_backup::restore_point(&repository, None, None).await?;
+        let mut has_keys = Vec::new();
+        for (bucket, key) in [(kept, "late"), (truncated, "before")] {
+            let keys =
+                cartwheel_backup::values_of(&repository, &manifest, bucket, WallTime::BEFORE_ALL_EXPIRIES).await?;
+            has_keys.push(keys.into_iter().any(|(own, _)| own == key));
+        }
+        Ok((manifest.id == first, cartwheel_backup::ended_buckets(&repository, &manifest).await?, has_keys))
+    };
+    let write_late = async {
+        cluster.sleep(secs(3)).await;
+        client.bucket(kept).put("late", "value").await?;
+        cluster.sleep(secs(3)).await;
+        restorable().await
+    };
+    let (stepped, during) = join(follower.step(&target, &repository), write_late).await;
+    stepped?;
+    let (during, after) = (during?, restorable().await?);
+    if during != (true, vec![truncated.to_owned()], vec![true, true]) || after != (false, Vec::new(), vec![true, false])
+    {
+        cluster.fail(format!("a restore gets {during:?} during the follower's backup, and {after:?} after it"));
+    }
+    Ok(())
 }
 
 fn backup_options(selection: BTreeSet<String>) -> BackupOptions {
@@ -199,10 +245,10 @@ async fn expected(
     if !has_cut || !client.buckets().await?.contains(&source) {
         return Ok(None);
     }
-    let deleted_ms = source.deletion.as_ref().map_or(0, |deletion| deletion.time_ms);
-    values.extend(cut(&changes, |change: &Change| match restored.time_ms {
-        Some(time_ms) => ms_of(change.time) <= time_ms,
-        None => change.cause != ChangeCause::Expiry || ms_of(change.time) <= deleted_ms,
+    let deleted_ms = source.deletion.as_ref().map_or(u64::MAX, |deletion| deletion.time_ms);
+    values.extend(cut(&changes, |change: &Change| {
+        let is_after_the_end = change.cause == ChangeCause::Expiry && ms_of(change.time) > deleted_ms;
+        !is_after_the_end && restored.time_ms.is_none_or(|time_ms| ms_of(change.time) <= time_ms)
     }));
     Ok(Some(values))
 }
