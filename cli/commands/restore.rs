@@ -1,5 +1,6 @@
 //! `cartwheel restore`.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -68,6 +69,9 @@ struct RestoreReport {
     added_users: Vec<UserDescription>,
     /// The files that a partial restore has left out.
     missing: Vec<Gap>,
+    /// The buckets whose histories had ended before the instant, each with the time at which the restore has it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
+    ended_ms: BTreeMap<String, u64>,
 }
 
 #[derive(Serialize)]
@@ -142,12 +146,11 @@ impl Restore {
                     }
                 }
             }
-            for name in cartwheel_backup::ended_buckets(&repository, &manifest).await? {
-                if self.bucket.as_ref().is_none_or(|wanted| *wanted == name) {
-                    output::note(&output::wrapped(&format!(
-                        "warning: {name} was deleted or truncated, or lost its history, before this instant. It is restored as it was just before that."
-                    )));
-                }
+            let mut ended_ms = manifest.ended_buckets();
+            ended_ms.retain(|name, _| self.bucket.as_ref().is_none_or(|wanted| wanted == name));
+            if let (Some((bucket, time_ms)), Some(_), Some(_)) = (ended_ms.first_key_value(), &self.bucket, self.at) {
+                let (backup, bucket, time_ms) = (manifest.id, bucket.clone(), *time_ms);
+                return Err(BackupError::BucketEnded { backup, bucket, time_ms }.into());
             }
             if let Some(warning) = manifest.transaction_warning() {
                 output::note(&output::wrapped(&warning));
@@ -173,14 +176,21 @@ impl Restore {
             if !gaps.is_empty() {
                 summary.state = "partial";
             }
-            Ok(RestoreReport { report: Report::new(summary, totals, began), added_users: users, missing: gaps })
+            let report = Report::new(summary, totals, began);
+            Ok(RestoreReport { report, added_users: users, missing: gaps, ended_ms })
         })?;
         Ok(output::show(format, &report, as_text)?)
     }
 }
 
-fn as_text(RestoreReport { report, added_users, missing }: &RestoreReport) -> String {
+fn as_text(RestoreReport { report, added_users, missing, ended_ms }: &RestoreReport) -> String {
     let mut lines = vec![report.as_text("restored")];
+    for (name, time_ms) in ended_ms {
+        lines.push(output::wrapped(&format!(
+            "But {name} is as it was at {}: it was later deleted or truncated, or lost its history. Later transactions lack their writes to it.",
+            times::show(*time_ms)
+        )));
+    }
     let Totals { expired_values, discarded_intents, .. } = report.totals;
     if expired_values > 0 {
         lines.push(format!("Left out {} whose time to live has ended.", output::counted(expired_values, "value")));

@@ -1,6 +1,6 @@
 //! The copy of histories into change files (HISTORY.md, rules 21 and 22).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -97,7 +97,8 @@ impl Histories<'_> {
         };
         match copied {
             Ok(()) => {
-                Ok(Some(BackupInstant { time_ms: file.closed_ms, buckets: ids, last_file: file.previous().to_owned() }))
+                let last_file = file.previous().to_owned();
+                Ok(Some(BackupInstant { time_ms: file.closed_ms, buckets: ids, last_file, ended: BTreeMap::new() }))
             }
             Err(BackupError::Request(error)) => {
                 note_no_instant(repository, &error);

@@ -159,17 +159,43 @@ pub async fn chain(repository: &Repository, manifest: &Manifest) -> Result<Vec<L
     Ok(chain)
 }
 
+/// The buckets that the chain has dropped up to a manifest's instant, each with the time of the last file that has it.
+pub async fn ended(repository: &Repository, manifest: &Manifest) -> Result<BTreeMap<BucketId, u64>, BackupError> {
+    let (chain, mut ended) = (chain(repository, manifest).await?, BTreeMap::new());
+    let (Some(instant), Some(last)) = (&manifest.instant, chain.last()) else {
+        return Ok(ended);
+    };
+    let last = ChangeFile::read(repository, last).await?;
+    for bucket in instant.buckets.iter().filter(|bucket| !last.has(**bucket)) {
+        // A binary search: the first file has every bucket, and a dropped bucket never returns.
+        let (mut with, mut without) = (0, chain.len() - 1);
+        while with + 1 < without {
+            let middle = with.midpoint(without);
+            if ChangeFile::read(repository, &chain[middle]).await?.has(*bucket) {
+                with = middle;
+            } else {
+                without = middle;
+            }
+        }
+        ended.insert(*bucket, chain[with].closed_ms);
+    }
+    Ok(ended)
+}
+
 /// Reads and verifies files in the given order. Yields the changes of each that belong to the manifest's instant.
 pub fn read<'a>(
     repository: &'a Repository,
     manifest: &'a Manifest,
     links: impl IntoIterator<Item = &'a Link> + 'a,
 ) -> impl Stream<Item = Result<Vec<Redo>, BackupError>> + Unpin + 'a {
-    let time_ms = manifest.instant.as_ref().map_or(0, |instant| instant.time_ms);
+    let time_ms = move |bucket: BucketId| match &manifest.instant {
+        Some(instant) => instant.ended.get(&bucket).copied().unwrap_or(instant.time_ms),
+        None => 0,
+    };
     let buckets = manifest.bucket_ids();
     let files = stream::iter(links).map(|link| ChangeFile::read(repository, link)).buffered(FILES_AT_ONCE);
     files.map_ok(move |mut file| {
-        file.changes.retain(|change| change.time_ms <= time_ms && buckets.contains(&change.bucket));
+        file.changes.retain(|change| change.time_ms <= time_ms(change.bucket) && buckets.contains(&change.bucket));
         file.changes
     })
 }

@@ -144,6 +144,11 @@ pub enum BackupError {
         "the backup {backup} does not have the bucket {bucket:?} at one instant, for lack of a history: leave out --at"
     )]
     NotAtInstant { backup: String, bucket: String },
+    #[error(
+        "the backup {backup} has {bucket} only up to {}, since that bucket was later deleted or truncated, or lost its history: restore it to that time or an earlier one",
+        utc(*.time_ms)
+    )]
+    BucketEnded { backup: String, bucket: String, time_ms: u64 },
 }
 
 /// A time in milliseconds since 1970, as RFC 3339 writes it.

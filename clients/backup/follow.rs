@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cartwheel::bucket::Bucket;
 use cartwheel::cdc::HistoryCursor;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
@@ -15,6 +14,7 @@ use tokio::time::timeout;
 use crate::change_copy::{Histories, PATIENCE};
 use crate::change_files::{self, ChangeFile};
 use crate::create::{BackupOptions, create};
+use crate::item_value::now_ms;
 use crate::manifest::Manifest;
 use crate::nodes::Target;
 use crate::{BackupError, Repository};
@@ -26,10 +26,13 @@ pub struct Follower {
     /// The time between two copies of changes while the follower creates a backup.
     interval: Duration,
     followed: Option<Followed>,
+    /// Since when a history has been in no backup, in milliseconds since 1970.
+    lacking_since_ms: Option<u64>,
 }
 
 struct Followed {
     id: String,
+    selection: BTreeSet<String>,
     /// The buckets that the backup has at its instant.
     buckets: BTreeSet<BucketId>,
     /// The next file of the backup's chain; `None` if the backup has no instant, or its chain can't go on.
@@ -38,51 +41,59 @@ struct Followed {
 
 impl Follower {
     pub fn new(options: BackupOptions, interval: Duration) -> Self {
-        Self { options, interval, followed: None }
+        Self { options, interval, followed: None, lacking_since_ms: None }
     }
 
     /// Stores all changes up to the present, and returns the newest instant that can now be restored, in milliseconds since
     /// 1970. Creates a backup if none has the cluster's histories, and goes on storing changes in the meantime. After an
     /// error, the next step begins at the repository's files.
     pub async fn step(&mut self, target: &Target<'_>, repository: &Repository) -> Result<u64, BackupError> {
-        let newest = repository.newest_finished().await?;
-        let mut chains = Vec::from_iter(self.followed.take());
-        let backed_up_ms = chains.iter().filter_map(|own| own.next.as_ref()).map(|file| file.closed_ms).max();
-        if let Some(id) = newest.as_ref().filter(|id| chains.iter().all(|own| own.id != **id)) {
-            let manifest = repository.finished(Some(id)).await?;
-            self.options.selection.clone_from(&manifest.selection);
-            // The chain of the previous backup gets this step too, so that the ranges of the two overlap.
-            chains.push(Followed::load(repository, manifest).await?);
-        } else if newest.is_none() {
-            chains.clear();
-        }
-        let mut buckets = target.client.buckets().await?;
-        let selection = &self.options.selection;
-        buckets.retain(|own| match own.is_deleted() {
-            true => chains.iter().any(|chain| chain.has(own)),
-            false => own.has_history() && (selection.is_empty() || selection.contains(&own.name)),
-        });
         let histories = Histories { client: target.client, patience: PATIENCE };
-        let closed = histories.close(&buckets, backed_up_ms.unwrap_or(0)).await?;
-        for chain in &mut chains {
-            chain.extend(histories, repository, &buckets, &closed).await?;
+        follow(&mut self.followed, histories, repository).await?;
+        if let Some(followed) = &self.followed {
+            self.options.selection.clone_from(&followed.selection);
         }
-        let live = begun(&buckets, &closed, |bucket| !bucket.is_deleted());
-        self.followed = chains.pop();
-        if live.is_empty() {
-            return Err(BackupError::NothingToFollow);
-        }
-        if self.followed.as_ref().is_some_and(|own| own.has_exactly(&live)) {
-            return Ok(closed.time_ms);
+        let lacks_a_history = self.lacks_a_history(histories).await?;
+        match &self.followed {
+            Some(Followed { buckets, next: Some(file), .. }) if !lacks_a_history => {
+                if buckets.iter().all(|bucket| file.has(*bucket)) {
+                    return Ok(file.closed_ms);
+                }
+            }
+            _ if !lacks_a_history => return Err(BackupError::NothingToFollow),
+            _ => {}
         }
         repository.note("creating a backup, since none has the histories that the cluster has now");
-        let manifest = self.create(target, repository).await?;
+        let manifest = self.create(target, histories, repository).await?;
         manifest.instant.map(|instant| instant.time_ms).ok_or(BackupError::NoInstant { backup: manifest.id })
     }
 
+    /// Whether a selected bucket has a history that has begun, and that the followed chain lacks. The age of such a history
+    /// in the nodes' metric counts from the step that first missed it.
+    async fn lacks_a_history(&mut self, histories: Histories<'_>) -> Result<bool, BackupError> {
+        let (selection, next) = (&self.options.selection, self.followed.as_ref().and_then(|own| own.next.as_ref()));
+        let mut lacking = histories.client.buckets().await?;
+        lacking.retain(|own| {
+            let is_selected = selection.is_empty() || selection.contains(&own.name);
+            is_selected && own.has_history() && !own.is_deleted() && next.is_none_or(|file| !file.has(own.id))
+        });
+        if lacking.is_empty() {
+            self.lacking_since_ms = None;
+            return Ok(false);
+        }
+        let since_ms = *self.lacking_since_ms.get_or_insert_with(|| now_ms(histories.client));
+        let closed = histories.close(&lacking, since_ms).await?;
+        Ok(closed.histories.iter().any(|history| history.earliest_ms.is_some()))
+    }
+
     /// A backup of large data takes hours, so the chain of the previous backup goes on beside it.
-    async fn create(&mut self, target: &Target<'_>, repository: &Repository) -> Result<Manifest, BackupError> {
-        let Self { options, interval, followed } = self;
+    async fn create(
+        &mut self,
+        target: &Target<'_>,
+        histories: Histories<'_>,
+        repository: &Repository,
+    ) -> Result<Manifest, BackupError> {
+        let Self { options, interval, followed, .. } = self;
         let (running, mut ended) = oneshot::channel::<()>();
         let creation = async {
             let created = create(target, repository, options).await;
@@ -90,14 +101,10 @@ impl Follower {
             created
         };
         let following = async {
-            let Some(id) = followed.as_ref().map(|own| own.id.clone()) else {
-                return;
-            };
             while !failpoints::is_planted(PlantedBug::PauseTheFollower) && timeout(*interval, &mut ended).await.is_err()
             {
-                match Followed::catch_up(followed.take(), &id, target, repository).await {
-                    Ok(chain) => *followed = Some(chain),
-                    Err(error) => repository.note(&format!("warning: {error}; retrying")),
+                if let Err(error) = follow(followed, histories, repository).await {
+                    repository.note(&format!("warning: {error}; retrying"));
                 }
             }
         };
@@ -106,11 +113,36 @@ impl Follower {
     }
 }
 
+/// Extends the chain of the newest backup to the present. Leaves `None` after an error, or without a backup.
+async fn follow(
+    followed: &mut Option<Followed>,
+    histories: Histories<'_>,
+    repository: &Repository,
+) -> Result<(), BackupError> {
+    let known = followed.take();
+    let Some(id) = repository.newest_finished().await? else {
+        return Ok(());
+    };
+    let (mut newest, previous) = match known {
+        Some(known) if known.id == id => (known, None),
+        previous => (Followed::load(repository, &id).await?, previous),
+    };
+    newest.extend(histories, repository).await?;
+    // The chain of the previous backup gets this step too, so that the ranges of the two overlap.
+    if let Some(mut previous) = previous {
+        previous.extend(histories, repository).await?;
+    }
+    *followed = Some(newest);
+    Ok(())
+}
+
 impl Followed {
-    async fn load(repository: &Repository, mut manifest: Manifest) -> Result<Self, BackupError> {
-        let (id, links) = (manifest.id.clone(), change_files::links(repository, &manifest.id).await?);
+    async fn load(repository: &Repository, id: &str) -> Result<Self, BackupError> {
+        let mut manifest = repository.finished(Some(id)).await?;
+        let (id, selection) = (manifest.id.clone(), manifest.selection.clone());
+        let links = change_files::links(repository, &id).await?;
         let (Some(instant), Some(last)) = (&mut manifest.instant, links.last()) else {
-            return Ok(Self { id, buckets: BTreeSet::new(), next: None });
+            return Ok(Self { id, selection, buckets: BTreeSet::new(), next: None });
         };
         let buckets = instant.buckets.clone();
         instant.last_file.clone_from(&last.checksum);
@@ -119,75 +151,50 @@ impl Followed {
             Err(error) => Err(error),
         };
         match next {
-            Ok(next) => Ok(Self { id, buckets, next: Some(next) }),
+            Ok(next) => Ok(Self { id, selection, buckets, next: Some(next) }),
             Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) => {
                 repository.note(&format!("warning: {error}"));
-                Ok(Self { id, buckets, next: None })
+                Ok(Self { id, selection, buckets, next: None })
             }
             Err(error) => Err(error),
         }
     }
 
-    fn has(&self, bucket: &Bucket) -> bool {
-        self.next.as_ref().is_some_and(|file| file.has(bucket.id))
-    }
-
-    /// Whether the chain has these histories and no others, and has dropped none.
-    fn has_exactly(&self, histories: &BTreeSet<(BucketId, Option<BucketId>)>) -> bool {
-        let is_whole = |file: &ChangeFile| self.buckets.iter().all(|bucket| file.has(*bucket));
-        self.next.as_ref().is_some_and(|file| is_whole(file) && histories_of(file) == *histories)
-    }
-
-    /// Extends the chain of the backup `id` to the present. Without `known`, reads its state from the repository.
-    async fn catch_up(
-        known: Option<Self>,
-        id: &str,
-        target: &Target<'_>,
-        repository: &Repository,
-    ) -> Result<Self, BackupError> {
-        let mut chain = match known {
-            Some(chain) => chain,
-            None => Self::load(repository, repository.finished(Some(id)).await?).await?,
-        };
-        let Some(backed_up_ms) = chain.next.as_ref().map(|file| file.closed_ms) else {
-            return Ok(chain);
-        };
-        let mut buckets = target.client.buckets().await?;
-        buckets.retain(|own| chain.has(own) && (own.is_deleted() || own.has_history()));
-        let histories = Histories { client: target.client, patience: PATIENCE };
-        let closed = histories.close(&buckets, backed_up_ms).await?;
-        chain.extend(histories, repository, &buckets, &closed).await?;
-        Ok(chain)
-    }
-
-    /// Copies the changes up to the closed time. `closed` is the reply for `buckets`.
+    /// Closes the chain's histories, and copies their changes.
     ///
-    /// The chain drops a history that has ended, and goes on with the others. A file ends at each deletion of a bucket, so
-    /// the cursors of a file tell a restore which buckets it gets in an earlier state.
-    async fn extend(
-        &mut self,
-        histories: Histories<'_>,
-        repository: &Repository,
-        buckets: &[Bucket],
-        closed: &HistoryClosed,
-    ) -> Result<(), BackupError> {
-        let readable = begun(buckets, closed, |_| true);
+    /// The chain drops a history that has ended, and goes on with the others. A restore has such a bucket at the time of
+    /// the last file with its cursor, so a file ends at each deletion of a bucket.
+    async fn extend(&mut self, histories: Histories<'_>, repository: &Repository) -> Result<(), BackupError> {
+        let Some(file) = &self.next else {
+            return Ok(());
+        };
+        let mut buckets = histories.client.buckets().await?;
+        buckets.retain(|own| file.has(own.id) && own.has_history());
+        let closed = histories.close(&buckets, file.closed_ms).await?;
+        let all = buckets.iter().zip(&closed.histories).filter(|(_, history)| history.earliest_ms.is_some());
+        let readable = BTreeSet::from_iter(all.map(|(bucket, history)| (bucket.id, history.id)));
         let deleted_ms = |id: BucketId| Some(buckets.iter().find(|own| own.id == id)?.deletion.as_ref()?.time_ms);
         while let Some(mut file) = self.next.take() {
             let copied_ms = file.closed_ms;
             file.cursors.retain(|(id, cursor)| {
-                readable.contains(&(*id, history_of(cursor))) && deleted_ms(*id).is_none_or(|at| at > copied_ms)
+                HistoryCursor::decode(cursor).is_ok_and(|cursor| readable.contains(&(*id, cursor.history)))
+                    && deleted_ms(*id).is_none_or(|at| at > copied_ms)
             });
             if file.cursors.is_empty() {
                 break;
             }
             let time_ms = file.cursors.iter().filter_map(|(id, _)| deleted_ms(*id)).fold(closed.time_ms, u64::min);
             let until = HistoryClosed { time_ms, ..closed.clone() };
-            match histories.copy(repository, &self.id, &mut file, buckets, &until).await {
+            match histories.copy(repository, &self.id, &mut file, &buckets, &until).await {
                 Ok(()) => self.next = Some(file),
                 Err(BackupError::Request(error))
                     if matches!(error.refusal(), Some(RequestError::NotInHistory { .. })) =>
                 {
+                    // A history that has ended since the list was made is no gap: the retry drops it.
+                    let current = histories.client.buckets().await?;
+                    if !buckets.iter().all(|own| current.contains(own)) {
+                        return Err(BackupError::Request(error));
+                    }
                     repository.note(&format!("warning: the changes after the backup {} have a gap: {error}", self.id));
                 }
                 Err(error) => return Err(error),
@@ -198,23 +205,4 @@ impl Followed {
         }
         Ok(())
     }
-}
-
-/// The ids of each wanted bucket whose history has begun, and of its history.
-fn begun(
-    buckets: &[Bucket],
-    closed: &HistoryClosed,
-    is_wanted: impl Fn(&Bucket) -> bool,
-) -> BTreeSet<(BucketId, Option<BucketId>)> {
-    let all = buckets.iter().zip(&closed.histories);
-    let begun = all.filter(|(bucket, history)| is_wanted(bucket) && history.earliest_ms.is_some());
-    begun.map(|(bucket, history)| (bucket.id, Some(history.id))).collect()
-}
-
-fn histories_of(file: &ChangeFile) -> BTreeSet<(BucketId, Option<BucketId>)> {
-    file.cursors.iter().map(|(bucket, cursor)| (*bucket, history_of(cursor))).collect()
-}
-
-fn history_of(cursor: &[u8]) -> Option<BucketId> {
-    HistoryCursor::decode(cursor).ok().map(|cursor| cursor.history)
 }

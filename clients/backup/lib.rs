@@ -52,5 +52,5 @@ pub use repository::Repository;
 pub use restore::{RestoreOptions, Restored, restore};
 pub use restore_bucket::{restore_bucket, values_of};
 pub use restore_history::{RestoredHistory, restore_history};
-pub use restore_point::{ended_buckets, latest_instant, restore_point};
+pub use restore_point::{latest_instant, restore_point};
 pub use verify::{Gap, verify};

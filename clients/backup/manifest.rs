@@ -5,7 +5,7 @@ use cartwheel::key::BucketId;
 use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::client::ExportedUser;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use time::OffsetDateTime;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -86,6 +86,9 @@ pub struct BackupInstant {
     pub buckets: BTreeSet<BucketId>,
     /// The checksum of a change file that has, with its predecessors, all changes up to the instant.
     pub last_file: String,
+    /// The buckets whose histories the chain has dropped before the instant, each with the time at which a restore has it.
+    #[serde(skip)]
+    pub ended: BTreeMap<BucketId, u64>,
 }
 
 /// A backup, as commands print it.
@@ -142,6 +145,12 @@ impl Manifest {
                 self.id
             )
         })
+    }
+
+    /// The names and the times of [`BackupInstant::ended`].
+    pub fn ended_buckets(&self) -> BTreeMap<String, u64> {
+        let ended = |bucket: &Bucket| Some((bucket.name.clone(), *self.instant.as_ref()?.ended.get(&bucket.id)?));
+        self.buckets.iter().filter_map(ended).collect()
     }
 
     /// What names a restore in the cluster metadata, so that it is resumed only to the same instant.

@@ -1,6 +1,6 @@
 //! The choice of a backup and of an instant in its range.
 
-use crate::change_files::{ChangeFile, Link, links};
+use crate::change_files::{self, Link, links};
 use crate::error::{BackupError, ranges_as_text};
 use crate::manifest::Manifest;
 use crate::repository::Repository;
@@ -14,6 +14,17 @@ pub async fn restore_point(
     id: Option<&str>,
     time_ms: Option<u64>,
 ) -> Result<Manifest, BackupError> {
+    let mut manifest = choose(repository, id, time_ms).await?;
+    match (change_files::ended(repository, &manifest).await, &mut manifest.instant) {
+        (Ok(ended), Some(instant)) => instant.ended = ended,
+        // The restore verifies the chain, and a partial restore does without it.
+        (Ok(_) | Err(BackupError::Missing { .. } | BackupError::Damaged { .. }), _) => {}
+        (Err(error), _) => return Err(error),
+    }
+    Ok(manifest)
+}
+
+async fn choose(repository: &Repository, id: Option<&str>, time_ms: Option<u64>) -> Result<Manifest, BackupError> {
     let (id, time_ms) = match id.and_then(|id| id.split_once('.')) {
         Some((id, instant)) if instant.parse::<u64>().is_ok() => (Some(id), time_ms.or(instant.parse().ok())),
         _ => (id, time_ms),
@@ -59,22 +70,6 @@ fn moved(mut manifest: Manifest, time_ms: u64, link: &Link) -> Manifest {
         (instant.time_ms, instant.last_file) = (time_ms, link.checksum.clone());
     }
     manifest
-}
-
-/// The names of the buckets whose histories had ended before the manifest's instant, by a deletion, a truncation or an
-/// update. A restore gets them as they were at that end.
-pub async fn ended_buckets(repository: &Repository, manifest: &Manifest) -> Result<Vec<String>, BackupError> {
-    let Some(instant) = &manifest.instant else {
-        return Ok(Vec::new());
-    };
-    let links = links(repository, &manifest.id).await?;
-    // The restore reports a missing file.
-    let Some(last) = links.iter().find(|link| link.checksum == instant.last_file) else {
-        return Ok(Vec::new());
-    };
-    let file = ChangeFile::after(repository, last).await?;
-    let ended = manifest.buckets.iter().filter(|own| instant.buckets.contains(&own.id) && !file.has(own.id));
-    Ok(ended.map(|own| own.name.clone()).collect())
 }
 
 /// The newest instant that a backup can restore, in milliseconds since 1970; `None` if it has none.

@@ -224,6 +224,34 @@ async fn a_followed_backup_brings_back_a_lost_cluster_at_any_instant() {
 }
 
 #[tokio::test]
+async fn a_backup_is_followed_past_a_purge_and_a_restore_names_the_time_of_the_purged_bucket() {
+    let (cluster, folder) = (Cluster::start().await, directory());
+    let location = folder.path().display().to_string();
+    for bucket in ["orders", "stock"] {
+        all(&cluster, &[&format!("bucket create {bucket} --linearizable --history 7d"), &format!("put {bucket} a 1")])
+            .await;
+        mark(&cluster, bucket).await;
+    }
+    let created: serde_json::Value =
+        serde_json::from_str(&on(&cluster, &format!("backup create {location} -o json")).await.ok()).unwrap();
+    let restore = format!("restore {location} --backup {}", created["backup"].as_str().unwrap());
+    all(&cluster, &["put stock a 2"]).await;
+    follow_until(&cluster, &location, &mark(&cluster, "stock").await).await;
+    all(&cluster, &["put stock a 3", "put orders a 3"]).await;
+    let late = mark(&cluster, "orders").await;
+    all(&cluster, &["bucket delete stock --purge --yes"]).await;
+    follow_until(&cluster, &location, &late).await;
+
+    on(&cluster, &format!("{restore} --bucket orders --at {late} --as orders-copy")).await.ok();
+    assert_eq!(state(&cluster, "orders-copy").await, "3 - - -");
+    let refused = on(&cluster, &format!("{restore} --bucket stock --at {late}")).await;
+    assert!(refused.stderr.replace('\n', " ").contains("has stock only up to"), "{}", refused.stderr);
+    let report = on(&cluster, &format!("{restore} --bucket stock")).await.ok();
+    assert!(report.contains("But stock is as it was at"), "{report}");
+    assert_eq!(state(&cluster, "stock").await, "2 - - -");
+}
+
+#[tokio::test]
 async fn a_history_over_the_quota_refuses_overwrites_but_no_delete() {
     let cluster = Cluster::start().await;
     on(&cluster, "bucket create orders --linearizable --history 7d --quota 100kB").await.ok();

@@ -131,7 +131,7 @@ pub async fn follow_beside_a_backup(cluster: &Cluster, client: &Client, [kept, t
                 cartwheel_backup::values_of(&repository, &manifest, bucket, WallTime::BEFORE_ALL_EXPIRIES).await?;
             has_keys.push(keys.into_iter().any(|(own, _)| own == key));
         }
-        Ok((manifest.id == first, cartwheel_backup::ended_buckets(&repository, &manifest).await?, has_keys))
+        Ok((manifest.id == first, Vec::from_iter(manifest.ended_buckets().into_keys()), has_keys))
     };
     let write_late = async {
         cluster.sleep(secs(3)).await;
@@ -178,7 +178,8 @@ async fn restore_backup(
         read.ok().map(|keys| keys.into_iter().map(|(key, values)| (key, values[0].bytes.clone())).collect())
     };
     if let Some(values) = values {
-        let (history, time_ms) = (source.history_name(), Some(instant.time_ms));
+        let (history, time_ms) =
+            (source.history_name(), Some(*instant.ended.get(&source.id).unwrap_or(&instant.time_ms)));
         compare(cluster, target.client, &Restored { since, source: source.id, history, time_ms, values }).await;
     }
 }
@@ -245,10 +246,10 @@ async fn expected(
     if !has_cut || !client.buckets().await?.contains(&source) {
         return Ok(None);
     }
-    let deleted_ms = source.deletion.as_ref().map_or(u64::MAX, |deletion| deletion.time_ms);
-    values.extend(cut(&changes, |change: &Change| {
-        let is_after_the_end = change.cause == ChangeCause::Expiry && ms_of(change.time) > deleted_ms;
-        !is_after_the_end && restored.time_ms.is_none_or(|time_ms| ms_of(change.time) <= time_ms)
+    let deleted_ms = source.deletion.as_ref().map_or(0, |deletion| deletion.time_ms);
+    values.extend(cut(&changes, |change: &Change| match restored.time_ms {
+        Some(time_ms) => ms_of(change.time) <= time_ms,
+        None => change.cause != ChangeCause::Expiry || ms_of(change.time) <= deleted_ms,
     }));
     Ok(Some(values))
 }
