@@ -34,7 +34,8 @@ impl MetadataCommands<'_> {
             policy.siblings_max = 3;
         }
         // A number that a bucket has had needs all nodes, and the other workloads must not wait for them.
-        let is_first = self.cluster.history.borrow().commands.iter().all(|command| command.empties != Some(bucket));
+        let deletion = Some((Setting::Bucket(bucket), Setting::ABSENT));
+        let is_first = self.cluster.history.borrow().commands.iter().all(|command| command.sets != deletion);
         if self.load.has_redis && bucket == TypedBucket::Registers && is_first {
             policy.redis_database = Some(FIRST_DATABASE);
         }
