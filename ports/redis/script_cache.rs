@@ -20,7 +20,7 @@ pub struct CachedScript {
     pub reach: Locked<Reach>,
     /// Whether `SCRIPT LOAD` has stored the script.
     pub is_loaded: AtomicBool,
-    /// Whether a client has run or loaded the script since the node last recorded its uses.
+    /// Whether a client has run the script since the node last recorded its uses. A load is recorded at once.
     pub is_used: AtomicBool,
 }
 

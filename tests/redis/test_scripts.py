@@ -98,6 +98,8 @@ def test_an_evicted_script_can_be_loaded_again_at_a_node_that_still_has_it(conne
     texts = list(itertools.islice((text for text in large if sha_of(text)[0] == "c"), 21))
     loader, stranger = connect(1), connect(3)
     first, *_ = (loader(["SCRIPT", "LOAD", text]) for text in texts)
+    # When the node next records its uses, it must not store a script again that nobody has run.
+    time.sleep(6)
     assert stranger(["SCRIPT", "EXISTS", first]) == [0]
     assert loader(["SCRIPT", "LOAD", texts[0]]) == first
     assert stranger(["SCRIPT", "EXISTS", first]) == [1]

@@ -166,7 +166,7 @@ impl Session<'_> {
             ("load", [text]) => {
                 let sha = sha1_hex(text);
                 // The cluster may have evicted a script that this node still has.
-                self.add_script(sha.clone(), text, Kind::Loaded).await?.is_used.store(true, Relaxed);
+                self.add_script(sha.clone(), text, Kind::Loaded).await?;
                 Ok(Reply::text(sha))
             }
             ("exists", [_, ..]) => {
