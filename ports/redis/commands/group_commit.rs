@@ -33,7 +33,7 @@ use crate::{
 const RUN_TIME: Duration = Duration::from_millis(250);
 
 /// Each key lock costs a write, so a group with over `FEW_KEYS` keys locks only the hot ones, until it has lost
-/// `FEW_RACES` races.
+/// `FEW_RACES` races; one race, if a single member has over `FEW_KEYS` keys.
 const FEW_KEYS: usize = 8;
 const FEW_RACES: usize = 3;
 
@@ -437,7 +437,10 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
 
     fn lock(&mut self, wanted: Vec<Bytes>) -> Step {
         let mut locked = wanted.clone();
-        if self.origin != Origin::New && wanted.len() > FEW_KEYS && self.lost_on.len() < FEW_RACES {
+        // A wide transaction that has lost a race would lose the next one on another key.
+        let has_wide_member = self.members.iter().any(|member| member.used.len() > FEW_KEYS);
+        let races_max = if has_wide_member { 1 } else { FEW_RACES };
+        if self.origin != Origin::New && wanted.len() > FEW_KEYS && self.lost_on.len() < races_max {
             let hot = self.hot_keys();
             locked.retain(|key| hot.contains(key));
         }

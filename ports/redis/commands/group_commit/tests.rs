@@ -196,6 +196,14 @@ fn a_transaction_that_loses_a_race_locks_its_keys_and_runs_on_their_new_values()
 }
 
 #[test]
+fn a_wide_member_of_a_group_locks_all_its_keys_after_one_lost_race() {
+    let wide = ["incr a", "incr b", "incr c", "incr d", "incr e", "incr f", "incr g", "incr h", "incr i"];
+    let mut driver = Driver { rival: Some("i"), ..Driver::new(vec![member(1, &wide), member(2, &["incr x"])]) };
+    assert_eq!(replies(&driver.run()[&1])[8], Reply::Integer(2));
+    assert_eq!(driver.requests, ["read", "commit", "lock", "commit"]);
+}
+
+#[test]
 fn the_members_of_a_group_run_in_order_and_share_one_commit() {
     let mut driver = Driver::new((1..=3).map(|number| member(number, &["incr a", "incr b"])).collect());
     for (number, ending) in driver.run() {
