@@ -6,6 +6,7 @@ import signal
 import subprocess
 
 import pytest
+import zstandard
 
 from greedy import fill
 from ports import Target
@@ -107,5 +108,6 @@ def test_no_backup_has_a_value_that_a_command_has_removed_and_returned(empty, tm
     assert client("SET deleted again") == "OK"
     empty.run("backup", "create", str(backup))
     stored = b"".join(file.read_bytes() for file in backup.rglob("*") if file.is_file())
+    stored += b"".join(zstandard.decompress(file.read_bytes()) for file in backup.rglob("*.segment"))
     kept = [b"kept-string", b"kept-element", b"kept-field"]
     assert [value for value in kept + removed if value in stored] == kept
