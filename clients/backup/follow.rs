@@ -53,15 +53,13 @@ impl Follower {
         if let Some(followed) = &self.followed {
             self.options.selection.clone_from(&followed.selection);
         }
-        let lacks_a_history = self.lacks_a_history(histories).await?;
-        match &self.followed {
-            Some(Followed { buckets, next: Some(file), .. }) if !lacks_a_history => {
-                if buckets.iter().all(|bucket| file.has(*bucket)) {
-                    return Ok(file.closed_ms);
-                }
+        if !self.lacks_a_history(histories).await? {
+            let Some(Followed { buckets, next: Some(file), .. }) = &self.followed else {
+                return Err(BackupError::NothingToFollow);
+            };
+            if buckets.iter().all(|bucket| file.has(*bucket)) {
+                return Ok(file.closed_ms);
             }
-            _ if !lacks_a_history => return Err(BackupError::NothingToFollow),
-            _ => {}
         }
         repository.note("creating a backup, since none has the histories that the cluster has now");
         let manifest = self.create(target, histories, repository).await?;
