@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::{SliceRead, SliceWrite};
-use cartwheel_client::RequestError;
+use cartwheel_client::{Attempt, AttemptError, RequestError};
 use futures::{StreamExt, stream};
 use tokio::time::sleep;
 
@@ -52,7 +52,10 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
     assert_eq!(outcome.json()["records"], 600);
     assert_all_found(&copy, 3, &keys).await;
     assert!(health.stdout.contains("restoring") && health.stdout.contains("unavailable"));
-    assert!(matches!(get.unwrap_err().refusal(), Some(RequestError::Restoring { .. })));
+    // The client retries until its deadline, which may cut the last attempt short.
+    let error = get.unwrap_err();
+    let is_restoring = |own: &Attempt| matches!(own.cause, AttemptError::Refused(RequestError::Restoring { .. }));
+    assert!(error.attempts().iter().any(is_restoring), "{error}");
     assert!(!jobs.contains("paused"), "{jobs}");
 }
 
