@@ -8,7 +8,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::cdc::HistoryCursor;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError,
+    ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError,
 };
 use cartwheel_client::{Client, Error};
 use tokio::time::{Instant, sleep};
@@ -55,6 +55,27 @@ impl Histories<'_> {
     pub async fn close(self, buckets: &[Bucket], backed_up_ms: u64) -> Result<HistoryClosed, Error> {
         let buckets = buckets.iter().map(|bucket| bucket.name.clone()).collect();
         self.ask(&HistoryClose { buckets, backed_up_ms }).await
+    }
+
+    /// The time of a deleted bucket's last write, or `deleted_ms` if that is later. A deletion gets its time before the
+    /// members vote on it, and they take writes until they hear of it. `end` is that of the closed history.
+    pub async fn end_of_writes(self, bucket: &Bucket, deleted_ms: u64, end: u64) -> Result<u64, Error> {
+        let mut read = HistoryRead { bucket: bucket.name.clone(), from_ms: deleted_ms, ..HistoryRead::default() };
+        let mut end_ms = deleted_ms;
+        loop {
+            let page = match self.ask(&read).await {
+                // The copy of the changes reports the gap.
+                Err(error) if matches!(error.refusal(), Some(RequestError::NotInHistory { .. })) => return Ok(end_ms),
+                page => page?,
+            };
+            for change in page.changes.iter().filter(|change| change.cause != ChangeCause::Expiry) {
+                end_ms = end_ms.max(change.time_ms);
+            }
+            if has_reached(&page, bucket, end).unwrap_or(true) {
+                return Ok(end_ms);
+            }
+            read.cursor = page.cursor;
+        }
     }
 
     /// The first change file of a backup whose copy begins now; `None` without a history that has begun.

@@ -159,7 +159,7 @@ pub async fn chain(repository: &Repository, manifest: &Manifest) -> Result<Vec<L
     Ok(chain)
 }
 
-/// The buckets that the chain has dropped up to a manifest's instant, each with the time of the last file that has it.
+/// The buckets that the chain has dropped before a manifest's instant, each with the time of the last file that has it.
 pub async fn ended(repository: &Repository, manifest: &Manifest) -> Result<BTreeMap<BucketId, u64>, BackupError> {
     let (chain, mut ended) = (chain(repository, manifest).await?, BTreeMap::new());
     let (Some(instant), Some(last)) = (&manifest.instant, chain.last()) else {
@@ -177,7 +177,10 @@ pub async fn ended(repository: &Repository, manifest: &Manifest) -> Result<BTree
                 without = middle;
             }
         }
-        ended.insert(*bucket, chain[with].closed_ms);
+        // Several files may have one time, so the last file of the instant may be later than necessary.
+        if chain[with].closed_ms < instant.time_ms {
+            ended.insert(*bucket, chain[with].closed_ms);
+        }
     }
     Ok(ended)
 }

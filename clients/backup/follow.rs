@@ -1,6 +1,6 @@
 //! `backup follow`: extends the newest backup by the changes of its histories.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cartwheel::cdc::HistoryCursor;
@@ -14,7 +14,6 @@ use tokio::time::timeout;
 use crate::change_copy::{Histories, PATIENCE};
 use crate::change_files::{self, ChangeFile};
 use crate::create::{BackupOptions, create};
-use crate::item_value::now_ms;
 use crate::manifest::Manifest;
 use crate::nodes::Target;
 use crate::{BackupError, Repository};
@@ -26,8 +25,6 @@ pub struct Follower {
     /// The time between two copies of changes while the follower creates a backup.
     interval: Duration,
     followed: Option<Followed>,
-    /// Since when a history has been in no backup, in milliseconds since 1970.
-    lacking_since_ms: Option<u64>,
 }
 
 struct Followed {
@@ -41,7 +38,7 @@ struct Followed {
 
 impl Follower {
     pub fn new(options: BackupOptions, interval: Duration) -> Self {
-        Self { options, interval, followed: None, lacking_since_ms: None }
+        Self { options, interval, followed: None }
     }
 
     /// Stores all changes up to the present, and returns the newest instant that can now be restored, in milliseconds since
@@ -66,9 +63,9 @@ impl Follower {
         manifest.instant.map(|instant| instant.time_ms).ok_or(BackupError::NoInstant { backup: manifest.id })
     }
 
-    /// Whether a selected bucket has a history that has begun, and that the followed chain lacks. The age of such a history
-    /// in the nodes' metric counts from the step that first missed it.
-    async fn lacks_a_history(&mut self, histories: Histories<'_>) -> Result<bool, BackupError> {
+    /// Whether a selected bucket has a history that has begun, and that the followed chain lacks. In the nodes' metric, the
+    /// age of such a history counts from its earliest time, unless a follower has stored a later instant.
+    async fn lacks_a_history(&self, histories: Histories<'_>) -> Result<bool, BackupError> {
         let (selection, next) = (&self.options.selection, self.followed.as_ref().and_then(|own| own.next.as_ref()));
         let mut lacking = histories.client.buckets().await?;
         lacking.retain(|own| {
@@ -76,12 +73,14 @@ impl Follower {
             is_selected && own.has_history() && !own.is_deleted() && next.is_none_or(|file| !file.has(own.id))
         });
         if lacking.is_empty() {
-            self.lacking_since_ms = None;
             return Ok(false);
         }
-        let since_ms = *self.lacking_since_ms.get_or_insert_with(|| now_ms(histories.client));
-        let closed = histories.close(&lacking, since_ms).await?;
-        Ok(closed.histories.iter().any(|history| history.earliest_ms.is_some()))
+        let closed = histories.close(&lacking, 0).await?;
+        let Some(earliest_ms) = closed.histories.iter().filter_map(|history| history.earliest_ms).min() else {
+            return Ok(false);
+        };
+        histories.close(&lacking, earliest_ms).await?;
+        Ok(true)
     }
 
     /// A backup of large data takes hours, so the chain of the previous backup goes on beside it.
@@ -91,7 +90,7 @@ impl Follower {
         histories: Histories<'_>,
         repository: &Repository,
     ) -> Result<Manifest, BackupError> {
-        let Self { options, interval, followed, .. } = self;
+        let Self { options, interval, followed } = self;
         let (running, mut ended) = oneshot::channel::<()>();
         let creation = async {
             let created = create(target, repository, options).await;
@@ -161,27 +160,38 @@ impl Followed {
     /// Closes the chain's histories, and copies their changes.
     ///
     /// The chain drops a history that has ended, and goes on with the others. A restore has such a bucket at the time of
-    /// the last file with its cursor, so a file ends at each deletion of a bucket.
+    /// the last file with its cursor, so a file ends after the last write of each deleted bucket.
     async fn extend(&mut self, histories: Histories<'_>, repository: &Repository) -> Result<(), BackupError> {
         let Some(file) = &self.next else {
             return Ok(());
         };
-        let mut buckets = histories.client.buckets().await?;
-        buckets.retain(|own| file.has(own.id) && own.has_history());
+        let listed = histories.client.buckets().await?;
+        let buckets = Vec::from_iter(listed.iter().filter(|own| file.has(own.id) && own.has_history()).cloned());
         let closed = histories.close(&buckets, file.closed_ms).await?;
-        let all = buckets.iter().zip(&closed.histories).filter(|(_, history)| history.earliest_ms.is_some());
-        let readable = BTreeSet::from_iter(all.map(|(bucket, history)| (bucket.id, history.id)));
-        let deleted_ms = |id: BucketId| Some(buckets.iter().find(|own| own.id == id)?.deletion.as_ref()?.time_ms);
+        let (mut readable, mut ends_ms) = (BTreeSet::new(), BTreeMap::new());
+        for (bucket, history) in buckets.iter().zip(&closed.histories) {
+            // A truncation has given the name to another bucket. The next list has the deleted bucket, with its last writes.
+            if listed.iter().any(|own| own.name == bucket.history_name() && own.id != history.id) {
+                return Ok(());
+            }
+            if history.earliest_ms.is_some() {
+                readable.insert((bucket.id, history.id));
+            }
+            if let Some(deletion) = &bucket.deletion {
+                ends_ms.insert(bucket.id, histories.end_of_writes(bucket, deletion.time_ms, history.end).await?);
+            }
+        }
         while let Some(mut file) = self.next.take() {
             let copied_ms = file.closed_ms;
             file.cursors.retain(|(id, cursor)| {
                 HistoryCursor::decode(cursor).is_ok_and(|cursor| readable.contains(&(*id, cursor.history)))
-                    && deleted_ms(*id).is_none_or(|at| at > copied_ms)
+                    && ends_ms.get(id).is_none_or(|end_ms| *end_ms > copied_ms)
             });
             if file.cursors.is_empty() {
                 break;
             }
-            let time_ms = file.cursors.iter().filter_map(|(id, _)| deleted_ms(*id)).fold(closed.time_ms, u64::min);
+            let time_ms =
+                file.cursors.iter().filter_map(|(id, _)| ends_ms.get(id).copied()).fold(closed.time_ms, u64::min);
             let until = HistoryClosed { time_ms, ..closed.clone() };
             match histories.copy(repository, &self.id, &mut file, &buckets, &until).await {
                 Ok(()) => self.next = Some(file),
