@@ -606,6 +606,20 @@ planted_bugs! {
     WriteADeletedBucket,
     /// The change feed does not log the Prepare of a write.
     OmitPreparesFromTheFeed,
+    /// A drainer takes the outbox of the newest record, although no quorum has votes for that record.
+    DrainAnUnchosenWrite,
+    /// The command that turns a history on succeeds although a member has not saved the policy.
+    SkipTheAnnouncement,
+    /// A proposer that has not heard of a history drops a register's outbox.
+    DropALaterHistory,
+    /// A trim removes the changes of any history, and not only those of its own.
+    TrimAnyHistory,
+    /// The job `gc` never gets a register with an outbox.
+    KeepAnEndedOutbox,
+    /// A history begins without a read of all keys.
+    BeginWithoutAScan,
+    /// The instant of a backup is the start of its copy, and not the end.
+    TakeTheInstantBeforeTheCopy,
 }
 
 #[cfg(feature = "failpoints")]

@@ -381,7 +381,7 @@ impl MetadataAdmin {
     /// Makes sure that no proposer leaves a change out of a history: every node must save this layout.
     async fn announce_history(&self, ring: &Ring) -> Result<(), RequestError> {
         let silent = self.push_to_all(ring).await;
-        if silent.is_empty() {
+        if silent.is_empty() || failpoints::is_planted(PlantedBug::SkipTheAnnouncement) {
             return Ok(());
         }
         let cause = format!(

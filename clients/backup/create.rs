@@ -55,7 +55,10 @@ pub async fn create(
     let activity = TransactionActivity::survey(target.client).await;
     let histories = Histories { client: target.client, patience: PATIENCE.min(options.prepare_timeout) };
     // The repair then gives every owner the trims of all segments before the first of this file.
-    let first_changes = histories.begin(repository, &manifest).await;
+    let mut first_changes = histories.begin(repository, &manifest).await;
+    if let Some(file) = first_changes.take_if(|_| failpoints::is_planted(PlantedBug::TakeTheInstantBeforeTheCopy)) {
+        manifest.instant = histories.finish(repository, &manifest, file).await?;
+    }
     if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
         prepare(&nodes, &*repository.host, options.prepare_timeout).await?;
     }

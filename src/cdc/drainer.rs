@@ -57,8 +57,12 @@ impl Drainer {
     /// Notes that every proposer knows of the history. It begins once all keys are read anew, which waits for the intents
     /// from before (rule 18).
     pub fn note_announcement(&mut self) {
-        if !self.is_announced() {
-            (self.beginning, self.cursor) = (Beginning::Scanning, Bytes::new());
+        if self.is_announced() {
+            return;
+        }
+        self.beginning = Beginning::Scanning;
+        if !failpoints::is_planted(PlantedBug::BeginWithoutAScan) {
+            self.cursor = Bytes::new();
         }
     }
 

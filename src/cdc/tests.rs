@@ -162,13 +162,14 @@ fn a_put_and_its_delete_are_an_event_of_the_feed() {
 }
 
 /// The random mix has no values that fill an outbox, and its other writes of a key hide a missing event. It seldom trims
-/// within a millisecond, closes a history that lags, or backs up an Accept that is never chosen.
+/// within a millisecond, closes a history that lags, backs up an Accept that is never chosen, or writes a key while its
+/// history begins or ends.
 #[cfg(feature = "failpoints")]
 #[test]
 fn the_planted_bugs_that_the_random_mix_misses_are_caught() {
     use crate::failpoints::{PlantedBug, plant_on_thread};
 
-    let tests: [(_, fn()); 6] = [
+    let tests: [(_, fn()); 10] = [
         (
             PlantedBug::CloseWithALaggingPage,
             only_a_page_that_has_caught_up_closes_the_floor_and_begins_an_announced_history,
@@ -180,6 +181,13 @@ fn the_planted_bugs_that_the_random_mix_misses_are_caught() {
             a_trim_spares_a_later_change_with_the_same_timestamp_and_is_no_event_of_the_feed,
         ),
         (PlantedBug::LogOnlyNewVersions, a_put_and_its_delete_are_an_event_of_the_feed),
+        (PlantedBug::DropALaterHistory, a_proposer_that_is_behind_continues_a_history_and_a_later_one_drops_it),
+        (PlantedBug::TrimAnyHistory, a_trim_of_an_ended_history_spares_the_next_one),
+        (PlantedBug::KeepAnEndedOutbox, a_register_is_due_for_gc_until_its_trim),
+        (
+            PlantedBug::BeginWithoutAScan,
+            only_a_page_that_has_caught_up_closes_the_floor_and_begins_an_announced_history,
+        ),
         (PlantedBug::DropAFullOutbox, a_full_outbox_refuses_writes_and_prepares_but_no_resolve_or_expiry),
     ];
     for (bug, test) in tests {
@@ -240,6 +248,25 @@ fn a_proposer_that_is_behind_continues_a_history_and_a_later_one_drops_it() {
     key.history = 4;
     assert_eq!(key.outbox(), None);
     assert!(!Record::is_unresolved(&key.record));
+}
+
+#[test]
+fn a_trim_of_an_ended_history_spares_the_next_one() {
+    let mut key = Key::new(3);
+    key.put("a").unwrap();
+    let (up_to, _) = key.outbox().unwrap().newest().unwrap();
+    key.step(TransactionChange::Trim(1, up_to)).unwrap();
+    assert_eq!(key.changes(), ["1000 write ->a"]);
+}
+
+#[test]
+fn a_register_is_due_for_gc_until_its_trim() {
+    let mut key = Key::new(1);
+    key.put("a").unwrap();
+    assert_eq!(Record::due_time_of(&key.record), Some(WallTime(6_000)));
+    let segment = key.segment();
+    key.trim(&segment);
+    assert_eq!(Record::due_time_of(&key.record), None);
 }
 
 #[test]

@@ -160,7 +160,8 @@ impl Register {
     /// proposer knows keeps that history, so that the key's changes have no gap.
     fn follow_history(&mut self, proposal: &Proposal) {
         self.is_changed |= self.has_ended_outbox(proposal.history);
-        self.history.take_if(|own| own.number < proposal.history);
+        let drops_later = failpoints::is_planted(PlantedBug::DropALaterHistory);
+        self.history.take_if(|own| own.number < proposal.history || drops_later && own.number > proposal.history);
         if self.history.is_none() && proposal.history % 2 == 1 {
             self.history = Some(Box::new(KeyHistory::new(proposal.history)));
         }

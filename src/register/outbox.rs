@@ -113,6 +113,9 @@ impl KeyHistory {
 
     pub(super) fn note_batch(&mut self, now: WallTime) {
         self.due_ms = now.0.saturating_add(DUE_AFTER_MS);
+        if failpoints::is_planted(PlantedBug::KeepAnEndedOutbox) {
+            self.due_ms = u64::MAX;
+        }
     }
 
     pub(super) fn note_prepare(&mut self, ballot: Ballot) {

@@ -163,7 +163,9 @@ impl Register {
     }
 
     fn trim(&mut self, number: u32, up_to: Ballot) -> StepReply {
-        if let Some(history) = self.history.as_mut().filter(|history| history.number == number) {
+        if let Some(history) = &mut self.history
+            && (history.number == number || failpoints::is_planted(PlantedBug::TrimAnyHistory))
+        {
             self.is_changed |= history.trim(up_to);
         }
         StepReply::Resolved

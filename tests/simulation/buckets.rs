@@ -204,6 +204,26 @@ fn a_node_that_has_missed_a_truncation_acknowledges_no_write_to_the_deleted_buck
 }
 
 #[test]
+fn the_command_that_turns_a_history_on_succeeds_only_once_every_member_has_the_policy() {
+    crate::seeds::assert_clean(crate::cases::histories::turned_on_without_a_member);
+}
+
+#[test]
+fn a_backup_has_exactly_the_writes_up_to_its_instant() {
+    crate::seeds::assert_clean(crate::cases::histories::backed_up_beside_writes);
+}
+
+#[test]
+fn a_follower_has_all_writes_of_a_deleted_bucket_and_ends_no_history_before_its_time() {
+    crate::seeds::assert_clean(crate::cases::histories::followed_to_their_ends);
+}
+
+#[test]
+fn a_follower_reports_no_instant_that_it_has_not_stored() {
+    crate::seeds::assert_clean(crate::cases::histories::followed_after_lost_files);
+}
+
+#[test]
 fn a_follower_goes_on_copying_changes_while_it_creates_a_backup() {
     crate::seeds::assert_clean(crate::cases::histories::followed_beside_a_backup);
 }

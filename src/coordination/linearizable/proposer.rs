@@ -292,7 +292,10 @@ impl<C> Proposer<'_, C> {
     pub(super) fn decided(&mut self, poll: &Poll, purpose: Purpose<C>, decision: Decision) {
         match purpose {
             Purpose::Get(mut request) => {
-                if decision == Decision::Quorum
+                let skips_quorum = failpoints::is_planted(PlantedBug::DrainAnUnchosenWrite)
+                    && request.wants_outbox()
+                    && !poll.record.is_empty();
+                if (decision == Decision::Quorum || skips_quorum)
                     && let Some(outcome) = self.read(&poll.record, &request)
                 {
                     self.finish(&mut request, Ok(outcome), poll);

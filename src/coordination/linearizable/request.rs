@@ -65,6 +65,11 @@ impl<C> Request<C> {
         self.refusals.iter().any(|(refuser, _)| *refuser == owner)
     }
 
+    /// Whether this is a drainer's get.
+    pub(super) fn wants_outbox(&self) -> bool {
+        matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Outbox), .. }))
+    }
+
     pub(super) fn reply_to(
         &mut self,
         outcome: Outcome,
@@ -72,7 +77,7 @@ impl<C> Request<C> {
         secret: &ContextSecret,
     ) -> Result<ClientReply, RequestError> {
         let Outcome { verdict, version, mut value, payload } = outcome;
-        let wants_outbox = matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Outbox), .. }));
+        let wants_outbox = self.wants_outbox();
         if wants_outbox {
             value = None;
         }

@@ -1,13 +1,14 @@
-//! Histories under wrong clocks, at a node that has missed a truncation, and beside a slow backup.
+//! Histories under wrong clocks, at a node that has missed a policy or a truncation, and beside a slow backup.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::{HistoryClose, HistoryClosed};
-use cartwheel_client::{BucketPolicy, Change, Client, ConflictRule, Error};
+use cartwheel_client::{BucketPolicy, BucketUpdate, Change, Client, ConflictRule, Error};
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, MachineFault, Simulation, follow_beside_a_backup, links, millis, secs,
+    ClientResult, Cluster, Fault, MachineFault, Simulation, back_up_beside_writes, follow_after_lost_files,
+    follow_beside_a_backup, follow_ending_histories, links, millis, secs,
 };
 use futures::future::{join, join_all, try_join, try_join_all};
 
@@ -58,6 +59,36 @@ pub fn written_after_a_missed_truncation(seed: u64) -> Simulation {
     })
 }
 
+/// The history is turned on again while node 3 is cut off.
+pub fn turned_on_without_a_member(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("a history that a member has not heard of").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        let set_history = async |history_ms| {
+            let update = BucketUpdate { history_ms: Some(history_ms), ..BucketUpdate::default() };
+            clients[0].update_bucket(BUCKETS[0], update).await
+        };
+        set_history(0).await?;
+        cluster.inject(cluster.now(), Fault::Cut(links(&[1, 2], &[3])));
+        cluster.sleep(millis(100)).await;
+        if set_history(3_600_000).await.is_ok() {
+            cluster.fail("the command has succeeded, although node 3 can't have saved the policy".to_owned());
+        }
+        cluster.inject(cluster.now(), Fault::Mend(links(&[1, 2], &[3])));
+        while set_history(3_600_000).await.is_err() {
+            cluster.sleep(millis(100)).await;
+        }
+        let bucket = clients[2].bucket(BUCKETS[0]);
+        try_join_all((0..12).map(|key| bucket.put(key.to_string(), "value").send())).await?;
+        clients[0].ask(&HistoryClose { buckets: vec![BUCKETS[0].to_owned()], backed_up_ms: 0 }).await?;
+        let logged = changes(&clients[0], BUCKETS[0]).await?.len();
+        if logged != 12 {
+            cluster.fail(format!("the history has {logged} of the 12 writes after the command"));
+        }
+        purge_buckets(&clients[0]).await
+    })
+}
+
 pub fn followed_beside_a_backup(seed: u64) -> Simulation {
     let simulation = Simulation::from_seed(seed).named("a follower that creates a backup").nodes(3);
     simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
@@ -65,6 +96,41 @@ pub fn followed_beside_a_backup(seed: u64) -> Simulation {
         follow_beside_a_backup(&cluster, &clients[0], BUCKETS).await?;
         purge_buckets(&clients[0]).await
     })
+}
+
+pub fn backed_up_beside_writes(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("a slow backup of a history").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        back_up_beside_writes(&cluster, &clients[0], BUCKETS[0]).await?;
+        purge_buckets(&clients[0]).await
+    })
+}
+
+pub fn followed_to_their_ends(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("followed histories that end").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        create_bucket(&clients[0], "carts").await?;
+        cluster.sleep(secs(2)).await;
+        follow_ending_histories(&cluster, &clients[0], ["carts", BUCKETS[0], BUCKETS[1]]).await?;
+        purge_buckets(&clients[0]).await
+    })
+}
+
+pub fn followed_after_lost_files(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("a follower that has lost its files").nodes(3);
+    simulation.configure(|config| config.ring.partitions = 8).client("operator", async |cluster: Cluster| {
+        let clients = create_buckets(&cluster).await?;
+        follow_after_lost_files(&cluster, &clients[0], BUCKETS[0]).await?;
+        purge_buckets(&clients[0]).await
+    })
+}
+
+async fn create_bucket(client: &Client, name: &str) -> Result<BucketPolicy, Error> {
+    let (name, conflict) = (name.to_owned(), ConflictRule::Linearizable);
+    let policy = BucketPolicy { name, conflict, history_ms: 3_600_000, ..BucketPolicy::default_bucket(3) };
+    client.create_bucket(policy.with_first_history()).await
 }
 
 /// Returns a client of each node.
@@ -75,9 +141,7 @@ async fn create_buckets(cluster: &Cluster) -> Result<Vec<Client>, Error> {
     }
     cluster.until(secs(3)).await;
     for name in BUCKETS {
-        let (name, conflict) = (name.to_owned(), ConflictRule::Linearizable);
-        let policy = BucketPolicy { name, conflict, history_ms: 3_600_000, ..BucketPolicy::default_bucket(3) };
-        clients[0].create_bucket(policy.with_first_history()).await?;
+        create_bucket(&clients[0], name).await?;
     }
     cluster.until(secs(5)).await;
     Ok(clients)

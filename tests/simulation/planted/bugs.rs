@@ -296,6 +296,10 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::WriteADeletedBucket, In(cases::histories::written_after_a_missed_truncation)),
     (PlantedBug::StreamUnchangedItems, Only(&[History, NewestVersion, DynamoDb])),
     (PlantedBug::PauseTheFollower, In(cases::histories::followed_beside_a_backup)),
+    (PlantedBug::DrainAnUnchosenWrite, Only(&[History, NewestVersion, Fault(Hold), Fault(CrashOne)])),
+    (PlantedBug::ReadPastAnIntent, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::SkipTheAnnouncement, In(cases::histories::turned_on_without_a_member)),
+    (PlantedBug::TakeTheInstantBeforeTheCopy, In(cases::histories::backed_up_beside_writes)),
     (PlantedBug::ExpireWithoutAChange, Only(&[History, NewestVersion, Registers, Expiry])),
     (
         PlantedBug::ReadAllWithoutTombstones,

@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use cartwheel::cdc::{CONTROL_KEY, Control};
 use cartwheel::key::BucketId;
-use cartwheel::message::client::HistoryClose;
+use cartwheel::message::client::{Get, HistoryClose, QuorumOptions};
 use cartwheel::time::WallTime;
-use cartwheel_backup::{BackupOptions, Follower, Manifest, PruneOptions, Repository, RestoreOptions, Target, ms_of};
-use cartwheel_client::{BucketPolicy, Bytes, Change, ChangeCause, Client, Error};
-use futures::future::{join, try_join_all};
+use cartwheel_backup::{
+    BackupError, BackupOptions, Follower, Manifest, PruneOptions, Repository, RestoreOptions, Target, ms_of,
+};
+use cartwheel_client::{BucketPolicy, BucketUpdate, Bytes, Change, ChangeCause, Client, Error};
+use futures::future::{join, join_all, try_join_all};
 use tokio::time::timeout;
 
 use super::backups::{Machine, run};
@@ -20,7 +23,7 @@ use super::cluster::{ClientResult, Cluster};
 use super::histories::{KEYS, connect};
 use crate::checker::changes::cut;
 use crate::dice::Dice;
-use crate::history::{AUDITED, Span};
+use crate::history::{AUDITED, Outcome, Span};
 use crate::time::{millis, secs};
 
 const FOLLOW_INTERVAL: Duration = millis(300);
@@ -127,9 +130,7 @@ pub async fn follow_beside_a_backup(cluster: &Cluster, client: &Client, [kept, t
         let manifest = cartwheel_backup::restore_point(&repository, None, None).await?;
         let mut has_keys = Vec::new();
         for (bucket, key) in [(kept, "late"), (truncated, "before")] {
-            let keys =
-                cartwheel_backup::values_of(&repository, &manifest, bucket, WallTime::BEFORE_ALL_EXPIRIES).await?;
-            has_keys.push(keys.into_iter().any(|(own, _)| own == key));
+            has_keys.push(keys_in(&repository, &manifest, bucket).await?.contains(key.as_bytes()));
         }
         Ok((manifest.id == first, Vec::from_iter(manifest.ended_buckets().into_keys()), has_keys))
     };
@@ -147,6 +148,131 @@ pub async fn follow_beside_a_backup(cluster: &Cluster, client: &Client, [kept, t
         cluster.fail(format!("a restore gets {during:?} during the follower's backup, and {after:?} after it"));
     }
     Ok(())
+}
+
+/// Creates a slow backup beside writes of new keys. It must have exactly the writes up to its instant.
+pub async fn back_up_beside_writes(cluster: &Cluster, client: &Client, name: &str) -> ClientResult {
+    let (mut dice, machine, bucket) = (cluster.dice(), Machine::new(cluster), client.bucket(name));
+    let repository = Repository::new("backups", machine.clone(), machine);
+    let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
+    let slow = BackupOptions { rate: NonZeroU64::new(10_000), ..backup_options(BTreeSet::new()) };
+    let write = async |dice: &mut Dice| {
+        for _ in 0..50 {
+            let value = Vec::from_iter((0..1_000).map(|_| dice.below(256) as u8));
+            bucket.put(cluster.now().as_micros().to_string(), value).await?;
+            cluster.sleep(millis(100)).await;
+        }
+        Ok::<_, Error>(())
+    };
+    write(&mut dice).await?;
+    let (created, written) = join(cartwheel_backup::create(&target, &repository, &slow), write(&mut dice)).await;
+    let ((manifest, _), ()) = (created?, written?);
+    let instant_ms = manifest.instant.as_ref().ok_or("the backup has no instant")?.time_ms;
+    let changes = all_changes(client, name).await?.into_iter().filter(|change| ms_of(change.time) <= instant_ms);
+    let expected = BTreeSet::from_iter(changes.map(|change| change.key));
+    let found = keys_in(&repository, &manifest, name).await?;
+    if found != expected {
+        cluster.fail(format!("the backup has {} keys, and the cut at its instant {}", found.len(), expected.len()));
+    }
+    Ok(())
+}
+
+/// Follows three buckets. The first is deleted beside its writers; the second loses its history while the third gets large writes.
+pub async fn follow_ending_histories(
+    cluster: &Cluster,
+    client: &Client,
+    [deleted, ended, busy]: [&str; 3],
+) -> ClientResult {
+    let machine = Machine::new(cluster);
+    let repository = Repository::new("followed", machine.clone(), machine);
+    let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
+    let mut follower = Follower::new(backup_options(BTreeSet::new()), secs(60));
+    let newest = async || cartwheel_backup::restore_point(&repository, None, None).await.map(|manifest| manifest.id);
+
+    follower.step(&target, &repository).await?;
+    let (backup, bucket) = (newest().await?, client.bucket(deleted));
+    let write = async |writer| {
+        let mut acknowledged = Vec::new();
+        loop {
+            let key = Bytes::from(format!("{writer}-{}", acknowledged.len()));
+            if bucket.put(&key, "value").await.is_err() {
+                return acknowledged;
+            }
+            acknowledged.push(key);
+        }
+    };
+    let delete = async {
+        cluster.sleep(millis(200)).await;
+        client.delete_bucket(deleted).await
+    };
+    let (acknowledged, deletion) = join(join_all((0..8).map(write)), delete).await;
+    deletion?;
+    follower.step(&target, &repository).await?;
+    let manifest = cartwheel_backup::restore_point(&repository, Some(&backup), None).await?;
+    let found = keys_in(&repository, &manifest, deleted).await?;
+    if let Some(key) = acknowledged.iter().flatten().find(|key| !found.contains(*key)) {
+        cluster.fail(format!("the restore of a deleted bucket lacks {key:?}, which was acknowledged"));
+    }
+
+    cluster.sleep(secs(1)).await;
+    let (before_ms, backup) = (follower.step(&target, &repository).await? - 1, newest().await?);
+    client.update_bucket(ended, BucketUpdate { history_ms: Some(0), ..BucketUpdate::default() }).await?;
+    // These writes fill several change files, which have the time of the last file with the ended history.
+    for _ in 0..64 {
+        client.bucket(busy).put("large", vec![0; 512 * 1024]).await?;
+    }
+    follower.step(&target, &repository).await?;
+    let manifest = cartwheel_backup::restore_point(&repository, Some(&backup), Some(before_ms)).await?;
+    if !manifest.ended_buckets().is_empty() {
+        cluster.fail(format!("a restore to {before_ms} has buckets at later times: {:?}", manifest.ended_buckets()));
+    }
+    Ok(())
+}
+
+/// A follower that has lost its files must not lower the age of the newest instant before it has stored one.
+pub async fn follow_after_lost_files(cluster: &Cluster, client: &Client, name: &str) -> ClientResult {
+    let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
+    let segments = client.buckets().await?.into_iter().find(|own| own.name == name).ok_or("no bucket")?.history_name();
+    let mut times = Vec::new();
+    for steps in [3, 1] {
+        let machine = Machine::new(cluster);
+        let repository = Repository::new("followed", machine.clone(), machine);
+        let mut follower = Follower::new(backup_options(BTreeSet::new()), secs(60));
+        for _ in 0..steps {
+            cluster.sleep(secs(1)).await;
+            follower.step(&target, &repository).await?;
+        }
+        let get = Get {
+            bucket: segments.clone(),
+            key: CONTROL_KEY,
+            context: Bytes::new(),
+            options: QuorumOptions::default(),
+            part: None,
+        };
+        times.push(Control::of(&client.ask(&get).await?)?.backed_up_ms);
+    }
+    if times[0] == 0 || times[0] != times[1] {
+        cluster.fail(format!("the nodes have the instants {times:?} before and after the loss of the files"));
+    }
+    Ok(())
+}
+
+async fn keys_in(repository: &Repository, manifest: &Manifest, bucket: &str) -> Result<BTreeSet<Bytes>, BackupError> {
+    let keys = cartwheel_backup::values_of(repository, manifest, bucket, WallTime::BEFORE_ALL_EXPIRIES).await?;
+    Ok(keys.into_iter().map(|(key, _)| key).collect())
+}
+
+/// Closes the present, and reads the whole history.
+async fn all_changes(client: &Client, bucket: &str) -> Result<Vec<Change>, Error> {
+    client.ask(&HistoryClose { buckets: vec![bucket.to_owned()], backed_up_ms: 0 }).await?;
+    let (mut history, mut changes) = (client.bucket(bucket).history().outage_max(Duration::ZERO), Vec::new());
+    loop {
+        let batch = history.next().await?;
+        changes.extend(batch.changes);
+        if batch.is_caught_up {
+            return Ok(changes);
+        }
+    }
 }
 
 fn backup_options(selection: BTreeSet<String>) -> BackupOptions {
@@ -180,8 +306,34 @@ async fn restore_backup(
     if let Some(values) = values {
         let (history, time_ms) =
             (source.history_name(), Some(*instant.ended.get(&source.id).unwrap_or(&instant.time_ms)));
-        compare(cluster, target.client, &Restored { since, source: source.id, history, time_ms, values }).await;
+        let restored = Restored { since, source: source.id, history, time_ms, values };
+        compare(cluster, target.client, &restored).await;
+        if let Some(ended_ms) = instant.ended.get(&source.id) {
+            let _ = timeout(secs(10), check_end(cluster, target.client, &restored, *ended_ms)).await;
+        }
     }
+}
+
+/// Fails the run if a followed history, which the cluster still has, was ended before an acknowledged write.
+async fn check_end(cluster: &Cluster, client: &Client, restored: &Restored, ended_ms: u64) -> Result<(), Error> {
+    let is_source = |own: &BucketPolicy| own.id == restored.source && own.history_name() == restored.history;
+    let Some(source) = client.buckets().await?.into_iter().find(|own| is_source(own) && own.is_deleted()) else {
+        return Ok(());
+    };
+    let changes = all_changes(client, &source.name).await?;
+    let (mut span, history) = (Span::begin(restored.since), cluster.history.borrow());
+    span.end(cluster.now(), &Ok::<_, Error>(()));
+    let acknowledged = history.change_logs.writes.iter().filter(|write| write.span.outcome == Outcome::Acknowledged);
+    let values = acknowledged.flat_map(|write| &write.items).filter_map(|(_, value)| value.as_ref());
+    let values = BTreeSet::from_iter(values.map(String::as_bytes));
+    let is_acknowledged = |change: &&Change| change.new.as_ref().is_some_and(|new| values.contains(&new.bytes[..]));
+    let lost = changes.iter().filter(is_acknowledged).find(|change| ms_of(change.time) > ended_ms);
+    let lost = lost.filter(|_| !history.may_be_lost(span));
+    drop(history);
+    if let Some(change) = lost {
+        cluster.fail(format!("the follower has ended {} at {ended_ms}, before {change:?}", source.name));
+    }
+    Ok(())
 }
 
 async fn objects(client: &Client, bucket: &str) -> Result<BTreeMap<Bytes, Option<cartwheel_client::Value>>, Error> {
@@ -231,16 +383,8 @@ async fn expected(
     };
     // A key without a change in the history has the value that it has now.
     let mut values = objects(client, &source.name).await?;
+    let changes = all_changes(client, &source.name).await?;
     let close = HistoryClose { buckets: vec![source.name.clone()], backed_up_ms: 0 };
-    client.ask(&close).await?;
-    let (mut history, mut changes) = (client.bucket(&source.name).history().outage_max(Duration::ZERO), Vec::new());
-    loop {
-        let batch = history.next().await?;
-        changes.extend(batch.changes);
-        if batch.is_caught_up {
-            break;
-        }
-    }
     let earliest_ms = client.ask(&close).await?.histories[0].earliest_ms;
     let has_cut = restored.time_ms.is_none_or(|time_ms| earliest_ms.is_some_and(|earliest_ms| earliest_ms <= time_ms));
     if !has_cut || !client.buckets().await?.contains(&source) {

@@ -40,7 +40,9 @@ pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
 pub use dynamodb::{Call, DYNAMODB_PORT, Failure, Sdk, table_definition};
 pub(crate) use greedy::flood;
-pub use history_restores::follow_beside_a_backup;
+pub use history_restores::{
+    back_up_beside_writes, follow_after_lost_files, follow_beside_a_backup, follow_ending_histories,
+};
 pub(crate) use http_client::HTTP_PORT;
 pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};
 pub use journal::WriteJournal;
