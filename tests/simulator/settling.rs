@@ -112,6 +112,11 @@ fn left_over(fault_injector: &FaultInjector, key: &BucketKey) -> Option<String> 
             _ => return None,
         };
         let first = first.as_ref().map(Record::decode);
-        Some(format!("node {node} has {what} of {key}: {record:?}; the first of the owners {owners:?} has {first:?}"))
+        let history = fault_injector.history.borrow();
+        let mut buckets = history.metadata.last().into_iter().flat_map(|(_, metadata)| &metadata.buckets);
+        let feed_ms = buckets.find(|own| own.id == stored.bucket()).map_or(0, |own| own.feed_retention_ms);
+        Some(format!(
+            "node {node} has {what} of {key}, with a feed retention of {feed_ms} ms: {record:?}; the first of the owners {owners:?} has {first:?}"
+        ))
     })
 }

@@ -82,7 +82,9 @@ async fn operate(cluster: Cluster, features: &Features, until: Duration) {
         }
         let bucket = dice.pick(&buckets);
         let update = |history_ms| {
-            let feed_retention_ms = (!bucket.has_feed()).then_some(FEED_RETENTION_MS);
+            // The bucket may be recreated meanwhile. It would then get the default feed, which keeps tombstones for an hour.
+            let seen_ms = if bucket.has_feed() { bucket.feed_retention_ms } else { FEED_RETENTION_MS };
+            let feed_retention_ms = (bucket.table.is_none() || !bucket.has_feed()).then_some(seen_ms);
             BucketUpdate { history_ms: Some(history_ms), feed_retention_ms, ..BucketUpdate::default() }
         };
         match dice.below(16) {
