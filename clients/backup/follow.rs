@@ -76,11 +76,12 @@ impl Follower {
             return Ok(false);
         }
         let closed = histories.close(&lacking, 0).await?;
-        let Some(earliest_ms) = closed.histories.iter().filter_map(|history| history.earliest_ms).min() else {
-            return Ok(false);
-        };
-        histories.close(&lacking, earliest_ms).await?;
-        Ok(true)
+        for (bucket, history) in lacking.iter().zip(&closed.histories) {
+            if let Some(earliest_ms) = history.earliest_ms {
+                histories.close(std::slice::from_ref(bucket), earliest_ms).await?;
+            }
+        }
+        Ok(closed.histories.iter().any(|history| history.earliest_ms.is_some()))
     }
 
     /// A backup of large data takes hours, so the chain of the previous backup goes on beside it.

@@ -112,6 +112,16 @@ impl Control {
     pub const NEW: Self =
         Self { floor_ms: 0, first: FIRST_SEGMENT, deleted: FIRST_SEGMENT, dropped_ms: 0, backed_up_ms: 0 };
 
+    /// Notes the time up to which a follower has the history. A follower without a backup reports the history's earliest
+    /// time, which rises with the retention: so a time that the retention has reached counts only as the first report.
+    #[must_use]
+    pub fn with_backup(self, time_ms: u64) -> Self {
+        if self.backed_up_ms > 0 && time_ms <= self.dropped_ms {
+            return self;
+        }
+        Self { backed_up_ms: self.backed_up_ms.max(time_ms), ..self }
+    }
+
     pub fn encode(self) -> Bytes {
         let Self { floor_ms, first, deleted, dropped_ms, backed_up_ms } = self;
         [floor_ms, first, deleted, dropped_ms, backed_up_ms].map(u64::to_be_bytes).concat().into()

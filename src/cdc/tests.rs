@@ -359,6 +359,13 @@ fn a_restore_takes_a_register_from_before_its_outbox_and_its_intent() {
 }
 
 #[test]
+fn the_retention_does_not_lower_the_age_of_a_backup() {
+    let first = Control { dropped_ms: 1_000, ..Control::NEW }.with_backup(1_000);
+    let later = Control { dropped_ms: 2_000, ..first };
+    assert_eq!([0, 2_000, 2_001].map(|time_ms| later.with_backup(time_ms).backed_up_ms), [1_000, 1_000, 2_001]);
+}
+
+#[test]
 fn a_search_finds_each_boundary_in_few_steps() {
     for (boundary, high) in (5..300).flat_map(|boundary| [(boundary, None), (boundary, Some(299))]) {
         let (mut search, mut steps) = (Search::new(5, high), 0);

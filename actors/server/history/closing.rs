@@ -158,10 +158,6 @@ async fn raise(log: &Log<'_>, floor: &mut Floor, backed_up_ms: u64) -> Result<()
         Floor::AtLeast(floor_ms) => floor_ms,
     };
     *floor = Floor::AtLeast(floor_ms);
-    let next = Control {
-        floor_ms: control.floor_ms.max(floor_ms),
-        backed_up_ms: control.backed_up_ms.max(backed_up_ms.min(floor_ms)),
-        ..control
-    };
+    let next = Control { floor_ms: control.floor_ms.max(floor_ms), ..control.with_backup(backed_up_ms.min(floor_ms)) };
     if next == control { Ok(()) } else { log.put(CONTROL_KEY, next.encode(), Some(version)).await }
 }

@@ -189,6 +189,11 @@ pub async fn follow_ending_histories(
     let mut follower = Follower::new(backup_options(BTreeSet::new()), secs(60));
     let newest = async || cartwheel_backup::restore_point(&repository, None, None).await.map(|manifest| manifest.id);
 
+    // The chain of a second follower has no other history, and so ends with the deleted bucket.
+    let other_machine = Machine::new(cluster);
+    let single = Repository::new("single", other_machine.clone(), other_machine);
+    let mut single_follower = Follower::new(backup_options(BTreeSet::from([deleted.to_owned()])), secs(60));
+    single_follower.step(&target, &single).await?;
     follower.step(&target, &repository).await?;
     let (backup, bucket) = (newest().await?, client.bucket(deleted));
     let write = async |writer| {
@@ -208,10 +213,16 @@ pub async fn follow_ending_histories(
     let (acknowledged, deletion) = join(join_all((0..8).map(write)), delete).await;
     deletion?;
     follower.step(&target, &repository).await?;
-    let manifest = cartwheel_backup::restore_point(&repository, Some(&backup), None).await?;
-    let found = keys_in(&repository, &manifest, deleted).await?;
-    if let Some(key) = acknowledged.iter().flatten().find(|key| !found.contains(*key)) {
-        cluster.fail(format!("the restore of a deleted bucket lacks {key:?}, which was acknowledged"));
+    let stepped = single_follower.step(&target, &single).await;
+    if !matches!(stepped, Err(BackupError::NothingToFollow)) {
+        cluster.fail(format!("the step after the end of the only history gives {stepped:?}"));
+    }
+    for (repository, id) in [(&repository, Some(backup.as_str())), (&single, None)] {
+        let manifest = cartwheel_backup::restore_point(repository, id, None).await?;
+        let found = keys_in(repository, &manifest, deleted).await?;
+        if let Some(key) = acknowledged.iter().flatten().find(|key| !found.contains(*key)) {
+            cluster.fail(format!("the restore of a deleted bucket lacks {key:?}, which was acknowledged"));
+        }
     }
 
     cluster.sleep(secs(1)).await;
