@@ -1,6 +1,7 @@
 //! Changes of a keyspace's replication: staging, checks, and the owners in the next epoch (REPLICATION.md, "Keyspaces").
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -66,9 +67,12 @@ impl Ring {
             return Ok(None);
         }
         // Lowering n needs no `--force` if the keyspace has only one client bucket, so the operator must name that
-        // bucket.
-        if is_of_nodes(bucket) && replication.n() < epoch.replication(keyspace).n() {
-            let cause = format!("{bucket} shares its replicas with the buckets that it serves: name one of those");
+        // bucket. A keyspace may have none, as after the deletion of a bucket with a history.
+        if let Some(client) = self.client_bucket_in(keyspace)
+            && is_of_nodes(bucket)
+            && replication.n() < epoch.replication(keyspace).n()
+        {
+            let cause = format!("{bucket} shares its replicas with the bucket {}: name that bucket", client.name);
             return Err(RequestError::LayoutRefused { cause });
         }
         let mut next = epoch.revised(|_| {});
@@ -194,10 +198,17 @@ impl Ring {
 
     /// Names a bucket's keyspace by a bucket that an operator has created, if the keyspace has one.
     fn name_for_operators(&self, bucket: &Bucket) -> String {
+        if let Some(client) = self.client_bucket_in(bucket.keyspace()) {
+            return client.name.clone();
+        }
         match self.buckets_in(bucket.keyspace()).find(|other| !other.is_derived()) {
             Some(created) => created.name.clone(),
             None => bucket.name.clone(),
         }
+    }
+
+    fn client_bucket_in(&self, keyspace: Keyspace) -> Option<&Arc<Bucket>> {
+        self.buckets_in(keyspace).find(|bucket| !is_of_nodes(&bucket.name))
     }
 
     /// The changed keyspaces of the next epoch, with the `staged` replications. `successors` maps each replaced node to

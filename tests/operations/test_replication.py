@@ -27,7 +27,7 @@ def test_only_taking_replicas_from_buckets_that_were_not_named_needs_force(tmp_p
         before = replicas()
         assert before == {"default": 3, "cache": 3, "orders": 3, "locks": 3, "alone": 1}
 
-        with pytest.raises(RuntimeError, match=r"name\s+one"):
+        with pytest.raises(RuntimeError, match=r"name\s+that\s+bucket"):
             cluster("set replication @transactions.3 1")
         cluster("set replication cache 1")
         warnings = cluster("plan --force").partition("warning")[2]

@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use super::*;
 use crate::cluster::{NewBucket, PlanError};
 use crate::entropy::Entropy;
@@ -8,6 +6,7 @@ use crate::layout::{Layout, LayoutMember, Phase};
 use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::{BucketEdit, BucketUpdate, RestoreBegin};
 use crate::quorum::QuorumKind;
+use crate::time::WallTime;
 use crate::version::{ConflictRule, Generation};
 
 struct Counting(u64);
@@ -227,4 +226,30 @@ fn only_a_change_that_drops_replicas_needs_the_owners_that_stay() {
     };
     assert!(checked("3").is_err());
     assert!(checked("5").is_ok());
+}
+
+#[test]
+fn a_deleted_bucket_names_its_keyspace_unless_a_client_bucket_shares_it() {
+    let deleted = bucket("orders", 4, 3, 3).deleted_at(WallTime(1));
+    let with = |buckets: &[&Bucket]| {
+        let with_id = |(id, bucket): (_, &&Bucket)| Bucket { id: BucketId(id), ..(*bucket).clone() };
+        let buckets = Vec::from_iter((1..).zip(buckets).map(with_id));
+        let ring = ring(4);
+        after(&ring, ring.layout.state().epoch.revised(|metadata| metadata.buckets.extend(buckets)))
+    };
+    let advised = |ring: &Ring| ring.plan(&list(&[""; 3])).unwrap_err().to_string();
+    let lowered = |ring: &Ring, name| ring.with_staged_replication(name, &Replication::Total(3));
+    let checked = |ring: &Ring, name| {
+        let ring = after(ring, lowered(ring, name).unwrap().unwrap());
+        check_guarantees(&ring.describe_plan(&ring.plan(&list(&[""; 3])).unwrap()))
+    };
+
+    let alone = with(&[&deleted]);
+    assert!(advised(&alone).contains(&deleted.name), "{}", advised(&alone));
+    assert_eq!(checked(&alone, &deleted.name), Ok(()));
+
+    let shared = with(&[&deleted, &bucket("stock", 4, 3, 3)]);
+    assert!(advised(&shared).contains("the bucket stock needs 4"), "{}", advised(&shared));
+    assert!(lowered(&shared, &deleted.name).unwrap_err().to_string().contains("the bucket stock"));
+    assert!(checked(&shared, "stock").unwrap_err().to_string().contains(&deleted.name), "it needs --force");
 }

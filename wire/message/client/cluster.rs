@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{JobKind, MemberDescription};
+use crate::bucket::{SCRIPTS_BUCKET, is_of_nodes};
+use crate::history_buckets::DELETED_PREFIX;
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::View;
 use crate::membership::MemberState;
@@ -233,12 +235,13 @@ pub struct ReplicationChange {
 
 impl ReplicationChange {
     /// The buckets that lose replicas, if there is more than one. Such a plan needs `force`, since the operator has
-    /// named only one bucket. Internal buckets are left out, except that of the scripts.
+    /// named only one bucket. Internal buckets are left out, except that of the scripts, and the deleted
+    /// buckets, which can still be restored.
     pub fn shared_loss(&self) -> Option<Vec<&str>> {
         let names = self.buckets.iter().map(|bucket| bucket.name.as_str());
-        let names = Vec::from_iter(
-            names.filter(|name| !crate::bucket::is_of_nodes(name) || *name == crate::bucket::SCRIPTS_BUCKET),
-        );
+        let has_client_data =
+            |name: &&str| !is_of_nodes(name) || *name == SCRIPTS_BUCKET || name.starts_with(DELETED_PREFIX);
+        let names = Vec::from_iter(names.filter(has_client_data));
         (self.to.n() < self.from.n() && names.len() > 1).then_some(names)
     }
 }
