@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel::background::CompactionPhase;
 use cartwheel::layout::LayoutState;
+use cartwheel::message::client::JobKind;
 use cartwheel::store::index::TombstoneEntry;
 use cartwheel::store::{Family, StoredKey};
 use cartwheel::time::WallTime;
@@ -19,18 +20,23 @@ use crate::history::BucketKey;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Lets the healed cluster run until nothing is left over; fails the run if that takes longer, or changes a value.
+/// Dedup ids may stay for as much longer as a throttled scrub needs.
 pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Duration) {
     let (until, keys) = (sim.elapsed() + within, fault_injector.history.borrow().keys.clone());
     let before: Vec<_> = keys.iter().map(|key| values_of(fault_injector, key)).collect();
     let all = fault_injector.history.borrow().all_keys();
-    let left = |fault_injector: &FaultInjector| {
-        let left = all.iter().find_map(|key| left_over(fault_injector, key));
+    let scrub_time = two_scrub_passes(fault_injector);
+    let left = |fault_injector: &FaultInjector, skips_dedup_ids: bool| {
+        let mut keys = all.iter().filter(|key| !(skips_dedup_ids && has_dedup_ids(fault_injector, key)));
+        let left = keys.find_map(|key| left_over(fault_injector, key));
         left.or_else(|| of_deleted_buckets(fault_injector))
             .or_else(|| unresolved(fault_injector))
             .or_else(|| compacting(fault_injector))
     };
-    while let Some(left) = left(fault_injector) {
-        if sim.elapsed() > until {
+    while left(fault_injector, false).is_some() {
+        if sim.elapsed() > until
+            && let Some(left) = left(fault_injector, sim.elapsed() <= until + scrub_time)
+        {
             return fault_injector.trace.fail(format!("{within:?} after the last look {left}"));
         }
         let next = sim.elapsed() + LOOK_EVERY;
@@ -48,6 +54,28 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
         }
     }
     fault_injector.history.borrow_mut().happened("stores that ended with the same bytes");
+}
+
+/// The time that an operator's throttle imposes on the scrub. One pass finds the origins that dedup ids wait for, and the
+/// next pass prunes the ids.
+fn two_scrub_passes(fault_injector: &FaultInjector) -> Duration {
+    let history = fault_injector.history.borrow();
+    let Some(limit) = history.metadata.last().and_then(|(_, metadata)| metadata.jobs.of(JobKind::Scrub).limit) else {
+        return Duration::ZERO;
+    };
+    let mut bytes_max = 0;
+    for disk in &fault_injector.disks {
+        let image = disk.store.memory().snapshot();
+        let bytes: usize = image.entries(Family::Objects).map(|(key, record)| key.len() + record.len()).sum();
+        bytes_max = bytes_max.max(bytes as u64);
+    }
+    Duration::from_secs(2 * bytes_max / limit)
+}
+
+fn has_dedup_ids(fault_injector: &FaultInjector, key: &BucketKey) -> bool {
+    let stored = fault_injector.ledger.placement().stored(key);
+    let mut records = fault_injector.disks.iter().filter_map(|disk| Record::decode(&disk.found(&stored)?).ok());
+    records.any(|record| !record.dedup_ids().is_empty())
 }
 
 /// The names of the values that any owner has.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::bucket::is_of_nodes;
 use cartwheel::health::{Cause, Health, Observations, Verdict};
 use cartwheel::keyspace::Replication;
 use cartwheel::layout::Phase;
@@ -163,8 +164,10 @@ async fn reset_replication(cluster: &Cluster, client: &Client, described: &Clust
         if *described.staged.as_ref().unwrap_or(&described.replication) == replication {
             continue;
         }
-        let buckets = client.buckets().await.unwrap_or_default();
-        if let Some(bucket) = buckets.into_iter().find(|bucket| bucket.keyspace() == described.keyspace) {
+        let mut buckets = client.buckets().await.unwrap_or_default();
+        buckets.retain(|bucket| bucket.keyspace() == described.keyspace);
+        // Lowering n needs the name of a client bucket, if the keyspace has one.
+        if let Some(bucket) = buckets.into_iter().min_by_key(|bucket| is_of_nodes(&bucket.name)) {
             let staged = client.stage_layout(StagedChange::Replication { bucket: bucket.name, replication }).await;
             cluster.command("command: recovery of members", "the first replication", staged);
         }
