@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tokio 1.54.1, futures 0.3.31: all futures of a `join_all` share the budget of their task, and starve each other.
+# tokio 1.55.1, futures 0.3.31: all futures of a `join_all` share the budget of their task, and starve each other.
 #
 # One would expect: thousands of futures in one `join_all` take turns, and each gets its share as soon as its
 # reply is there. tokio's budget for a task (128 operations before it has to yield) only adds a pause now and then.
@@ -29,7 +29,7 @@ edition = "2021"
 
 [dependencies]
 futures = "=0.3.31"
-tokio = { version = "=1.54.1", features = ["rt", "sync", "time"] }
+tokio = { version = "=1.55.1", features = ["rt", "sync", "time"] }
 
 [workspace]
 TOML
@@ -83,7 +83,7 @@ fn run(unconstrained: bool) -> u64 {
 }
 
 fn main() {
-    println!("tokio 1.54.1, futures 0.3.31");
+    println!("tokio 1.55.1, futures 0.3.31");
     let (alone, unconstrained) = (run(false), run(true));
     let ratio = unconstrained as f64 / alone as f64;
     println!("{ratio:.1} times as many replies without the budget");

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tokio 1.54.1: a `watch` channel wakes its receivers in a random order, even on a runtime with one thread.
+# tokio 1.55.1: a `watch` channel wakes its receivers in a random order, even on a runtime with one thread.
 #
 # One would expect: on a current-thread runtime, a program without IO, timers or an unbiased `select!` runs its tasks
 # in the same order every time, as it does with `Notify`.
@@ -24,7 +24,7 @@ version = "0.0.0"
 edition = "2021"
 
 [dependencies]
-tokio = { version = "=1.54.1", features = ["rt", "sync", "macros"] }
+tokio = { version = "=1.55.1", features = ["rt", "sync", "macros"] }
 
 [workspace]
 TOML
@@ -56,7 +56,7 @@ async fn order(by_watch: bool) -> Vec<u8> {
 
 fn main() {
     let [notify, watch] = [false, true].map(|by_watch| BTreeSet::from_iter((0..20).map(|_| order(by_watch))).len());
-    println!("tokio 1.54.1: distinct orders in 20 runs: {notify} with Notify, {watch} with watch");
+    println!("tokio 1.55.1: distinct orders in 20 runs: {notify} with Notify, {watch} with watch");
     assert!(notify == 1 && watch > 1, "the behaviour has changed");
 }
 RUST

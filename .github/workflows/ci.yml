@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     # As root in Debian 12, where .ci/run installs the tools of the optional tests.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests wait for killed processes to be reaped, and run the store under strace.
       options: --init --cap-add SYS_PTRACE
     timeout-minutes: 180

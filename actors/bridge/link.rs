@@ -335,7 +335,7 @@ impl Link {
         let items = u32::try_from(items).unwrap_or(u32::MAX);
         let subtract = |outstanding: u32| Some(outstanding.saturating_sub(items));
         let relaxed = Ordering::Relaxed;
-        let _ = self.outstanding.fetch_update(relaxed, relaxed, subtract);
+        let _ = self.outstanding.try_update(relaxed, relaxed, subtract);
     }
 }
 

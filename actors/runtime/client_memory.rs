@@ -186,7 +186,7 @@ impl Reservation {
 
     /// Takes the bytes of a reply from those that were reserved for reads. Returns false if too few are left.
     pub(crate) fn spend(&self, bytes: usize) -> bool {
-        self.unspent.fetch_update(Relaxed, Relaxed, |unspent| unspent.checked_sub(bytes)).is_ok()
+        self.unspent.try_update(Relaxed, Relaxed, |unspent| unspent.checked_sub(bytes)).is_ok()
     }
 
     /// Counts more bytes, even beyond the client's share.

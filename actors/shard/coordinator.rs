@@ -382,7 +382,7 @@ impl CoordinatorActor {
         let waiting = !self.local.is_empty() || !self.peer_batches.is_empty();
         if waiting && !self.flushing {
             self.flushing = true;
-            // `Flush` is handled once the mailbox is empty: once per burst, or at once on an idle shard.
+            // `Flush` is handled once the mailbox is empty, or after 256 messages: once per burst, or at once if idle.
             context.notify(Flush);
         }
     }

@@ -276,7 +276,7 @@ impl ReplicaActor {
     pub(super) fn flush_soon(&mut self, context: &mut Context<Self>) {
         if !self.flushing {
             self.flushing = true;
-            // `Flush` is handled once the mailbox is empty, so each burst becomes one batch.
+            // `Flush` is handled once the mailbox is empty, or after 256 messages, so a burst becomes one batch.
             context.notify(Flush);
         }
     }

@@ -1,6 +1,6 @@
 # Build from the root of the repository: docker build -f deploy/docker/Dockerfile -t cartwheel .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 # `make release` installs libclang, and links RocksDB statically. The caches spare later builds its compilation.

@@ -99,7 +99,7 @@ fn child_that_writes_until_it_is_killed() {
         credits.send(()).unwrap();
     }
     store.attach(ShardId(0), Arc::new(Acknowledge { credits }));
-    for number in 1.. {
+    for number in 1..=u64::MAX {
         spent.recv().unwrap();
         store.submit(submission(number));
     }

@@ -44,8 +44,8 @@ def aws_environment():
 @pytest.fixture(scope="session")
 def node_packages(tmp_path_factory):
     """Puts the packages of package-lock.json on NODE_PATH."""
-    if not shutil.which("npm") or int(subprocess.check_output(["node", "-v"])[1:].split(b".")[0]) < 20:
-        pytest.skip("Node.js 20 or later, with npm, is not installed")
+    if not shutil.which("npm") or int(subprocess.check_output(["node", "-v"])[1:].split(b".")[0]) < 26:
+        pytest.skip("Node.js 26 or later, with npm, is not installed")
     folder = tmp_path_factory.mktemp("node")
     for name in ("package.json", "package-lock.json"):
         shutil.copy(Path(__file__).with_name(name), folder)

@@ -14,10 +14,6 @@ import pytest
 
 from cartwheel_client.testing import LocalCluster
 
-pytestmark = pytest.mark.skipif(
-    sys.version_info < (3, 11), reason="openapi-python-client needs Python 3.11"
-)
-
 BINARY = bytes(range(256))
 
 

@@ -60,7 +60,8 @@ fn node_with_a_doubler() {
         let doubler = Extension::new("doubler", |_: NodeHandle, _: NoSettings| Doubler);
         let doubler = doubler.answers::<Double>(Reach::Clients).needs::<Double>(Role::Read, "numbers");
         let words = ["cartwheel", "serve", "--config", &config, "--bootstrap"].map(OsString::from);
-        cartwheel_cli::run_with(words, vec![doubler.consumes(|_| "numbers".to_owned()).build()]);
+        let code = cartwheel_cli::run_with(words, vec![doubler.consumes(|_| "numbers".to_owned()).build()]);
+        assert_eq!(code, std::process::ExitCode::SUCCESS);
     }
 }
 

@@ -72,7 +72,7 @@ async fn assert_absent(client: &Client, r: u8, keys: &[String]) {
 
 /// Each round puts eight keys, and deletes one key. `rounds` counts the rounds that have begun.
 async fn write_forever(bucket: &Bucket, deleted: &[String], rounds: &mut usize) {
-    for round in 0.. {
+    for round in 0..=usize::MAX {
         *rounds += 1;
         put_all(bucket, &keys(&format!("during-{round}"), 8)).await;
         delete_all(bucket, deleted.get(round..=round).unwrap_or_default()).await;

@@ -91,8 +91,8 @@ def test_a_django_session_survives_a_new_key(django_site):
 
 @pytest.fixture(scope="session")
 def node_project(tmp_path_factory):
-    if not shutil.which("npm") or int(subprocess.check_output(["node", "-v"])[1:].split(b".")[0]) < 20:
-        pytest.skip("Node.js 20 or later, with npm, is not installed")
+    if not shutil.which("npm") or int(subprocess.check_output(["node", "-v"])[1:].split(b".")[0]) < 26:
+        pytest.skip("Node.js 26 or later, with npm, is not installed")
     folder = tmp_path_factory.mktemp("node")
     for name in ("package.json", "package-lock.json", "clients.cjs", "limiters.cjs"):
         shutil.copy(Path(__file__).with_name(name), folder)

@@ -172,11 +172,11 @@ impl Decoder<'_> {
 
 /// The character of `\uXXXX`, or of two such surrogates.
 fn escaped_character(text: &[u8]) -> Option<char> {
-    let unit = |escape: &[u8]| {
+    let unit = |escape: &[u8; 6]| {
         let digits = escape.strip_prefix(b"\\u").filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     };
-    char::decode_utf16(text.chunks_exact(6).take(2).map_while(unit)).next()?.ok()
+    char::decode_utf16(text.as_chunks().0.iter().take(2).map_while(unit)).next()?.ok()
 }
 
 /// The longest number at the start of `text`, and its length. Like Lua CJSON, this also takes `+1`, `01` and `inf`.

@@ -294,7 +294,7 @@ impl<'a> Deletes<'a> {
     pub(super) fn of_stamps(writes: &[&'a Write], versions: Option<&Versions>) -> Self {
         let deletes = writes.iter().filter(|write| write.value.is_none()).filter(|write| write.is_possible());
         // One that was sent again may have another stamp than it has told.
-        let told = |write: &Write| Some((write.stamp?, write.dot?)).filter(|_| write.once);
+        let told = |write: &Write| if write.once { write.stamp.zip(write.dot) } else { None };
         let asked: Vec<_> = deletes.map(|write| (write.asked.at, told(write))).collect();
         let ranks = versions.into_iter().flatten().filter(|(_, name)| name.is_none());
         let untold = ranks.map(|(rank, _)| *rank).filter(|rank| {

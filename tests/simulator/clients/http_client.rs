@@ -82,7 +82,7 @@ pub(super) async fn send(
         in_doubt: true,
         version,
     };
-    Ok(Some((written, body["total"].as_i64())).filter(|_| found > 0 || *plain != Plain::Expire))
+    Ok((found > 0 || *plain != Plain::Expire).then_some((written, body["total"].as_i64())))
 }
 
 /// Whether `/health/ready` answers 200.
