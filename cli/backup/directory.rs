@@ -15,6 +15,8 @@ use nix::sys::stat::{Mode, mkdirat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 use walkdir::WalkDir;
 
+use crate::walk_error;
+
 /// Far more than the longest record, and than the manifest of the most slices.
 const FILE_LEN_MAX: u64 = 8 << 30;
 
@@ -120,7 +122,7 @@ fn list(root: &Path, folder: &str) -> io::Result<Files> {
     let mut files = Files::new();
     for entry in WalkDir::new(root.join(folder)) {
         let entry = entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path())));
-        match entry.map_err(io::Error::from) {
+        match entry.map_err(walk_error::with_cause) {
             Ok((metadata, path)) if metadata.is_file() => {
                 let name = path.strip_prefix(root).unwrap_or(&path);
                 files.insert(name.to_string_lossy().into_owned(), metadata.len());

@@ -14,7 +14,7 @@ use walkdir::WalkDir;
 
 use super::json_lines::{BadLine, Entry};
 use super::{ItemValue, aws_manifest};
-use crate::output;
+use crate::{output, walk_error};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -55,7 +55,7 @@ impl GzipFiles {
         let mut paths = Vec::new();
         let mut exports = BTreeSet::new();
         for found in WalkDir::new(path).sort_by_file_name() {
-            let found = found?.into_path();
+            let found = found.map_err(walk_error::with_cause)?.into_path();
             if !found.is_dir() && (found == path || found.to_string_lossy().ends_with(".json.gz")) {
                 paths.push(found);
             } else if found.ends_with(aws_manifest::SUMMARY) || found.ends_with(aws_manifest::FILES) {

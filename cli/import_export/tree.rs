@@ -13,6 +13,8 @@ use std::path::{Component, Path, PathBuf};
 
 use walkdir::WalkDir;
 
+use crate::walk_error;
+
 /// The subdirectory in which an export keeps each file until the file is complete.
 pub const UNFINISHED: &str = ".cartwheel-export";
 
@@ -71,9 +73,7 @@ fn found(root: &Path, entry: &walkdir::DirEntry) -> Result<FoundFile, NotAFile> 
 }
 
 fn unreadable(cause: walkdir::Error) -> NotAFile {
-    // Wrap the whole error, because its text contains the path.
-    let cause = io::Error::other(cause);
-    NotAFile::Unreadable { cause }
+    NotAFile::Unreadable { cause: walk_error::with_cause(cause) }
 }
 
 fn key_of(relative: &Path) -> Vec<u8> {
@@ -143,9 +143,10 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_root_is_one_error() {
+    fn a_missing_root_is_one_error_with_its_path_and_cause() {
         let errors: Vec<_> = walk(Path::new("/no/such/root")).collect();
-        assert!(matches!(&errors[..], [Err(NotAFile::Unreadable { .. })]));
+        let [Err(error @ NotAFile::Unreadable { .. })] = &errors[..] else { panic!("{errors:?}") };
+        assert_eq!(error.to_string(), "/no/such/root: No such file or directory (os error 2)");
     }
 
     #[test]
