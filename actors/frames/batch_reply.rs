@@ -228,7 +228,7 @@ mod tests {
         let written = Bytes::from_static(b"written");
         assert_eq!(slots.unless_too_large(Ok(written.clone()), 0), Ok(written));
         let refused = slots.unless_too_large(Err(with_values), 0);
-        assert!(matches!(refused, Err(RequestError::AnswerTooLarge { .. })));
+        std::assert_matches!(refused, Err(RequestError::AnswerTooLarge { .. }));
     }
 
     #[test]

@@ -381,7 +381,7 @@ mod tests {
             let began = Instant::now();
             let (ended, ()) = futures::join!(reader.frames(&mut frames), trickle);
             let ended = ended.unwrap_err();
-            assert!(matches!(ended, ReadError::Unfinished { .. }), "{ended}");
+            std::assert_matches!(ended, ReadError::Unfinished { .. }, "{ended}");
             assert!(began.elapsed() >= HALF_FRAME_TIMEOUT);
         });
     }

@@ -307,7 +307,7 @@ mod tests {
         calls.sort_unstable();
         assert_eq!(calls, (0..15).collect::<Vec<u64>>());
         let error = sent(&lens, 60, 20).unwrap_err();
-        assert!(matches!(error, ReadError::Chunk { .. }), "{error}");
+        std::assert_matches!(error, ReadError::Chunk { .. }, "{error}");
     }
 
     #[test]

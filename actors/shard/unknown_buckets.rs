@@ -148,7 +148,7 @@ mod tests {
         System::new().block_on(async {
             let reply = send(&unknown(), 1, Duration::from_millis(20));
             let reply = tokio::time::timeout(Duration::from_secs(10), reply).await.expect("it ends").unwrap();
-            assert!(matches!(reply, Err(RequestError::TimedOut { .. })));
+            std::assert_matches!(reply, Err(RequestError::TimedOut { .. }));
         });
     }
 }

@@ -208,7 +208,7 @@ mod tests {
             let note = FileNote { key, value };
             let line = note.to_line().unwrap();
             assert_eq!(FileNote::from_line(&line), Some(note));
-            assert!(matches!(Entry::from_line(&line), Err(BadLine::Missing { field: "value" })));
+            std::assert_matches!(Entry::from_line(&line), Err(BadLine::Missing { field: "value" }));
         }
     }
 

@@ -256,7 +256,7 @@ mod tests {
     fn reading_resumes_after_the_last_line_of_an_item() {
         let items = read(FOUR_LINES);
         let position = items[1].position.as_ref().unwrap();
-        assert!(matches!(position, Position::Lines { count: 4, .. }));
+        std::assert_matches!(position, Position::Lines { count: 4, .. });
         let mut rest = lines(FOUR_LINES);
         assert!(rest.skip(position).unwrap());
         let rest = all(rest);

@@ -64,12 +64,12 @@ mod tests {
         let path = directory.path();
         assert!(check(path).is_ok());
         fs::write(path.join("CURRENT"), "").unwrap();
-        assert!(matches!(check(path), Err(StartError::Version(UnsupportedCluster::Version1))));
+        std::assert_matches!(check(path), Err(StartError::Version(UnsupportedCluster::Version1)));
         for version in CLUSTER_VERSIONS.min..=CLUSTER_VERSIONS.max {
             mark(path, version).unwrap();
             assert!(check(path).is_ok());
         }
         mark(path, CLUSTER_VERSIONS.max + 1).unwrap();
-        assert!(matches!(check(path), Err(StartError::Version(UnsupportedCluster::TooNew { .. }))));
+        std::assert_matches!(check(path), Err(StartError::Version(UnsupportedCluster::TooNew { .. })));
     }
 }

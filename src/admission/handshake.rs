@@ -352,7 +352,7 @@ mod tests {
     fn another_cluster_is_refused() {
         let other = 1_u128.to_be_bytes();
         let refused = check(&hello(Some(&other), client()), ListenerKind::Client);
-        assert!(matches!(refused, Err(RequestError::WrongCluster { .. })), "{refused:?}");
+        std::assert_matches!(refused, Err(RequestError::WrongCluster { .. }));
     }
 
     #[test]
@@ -385,7 +385,7 @@ mod tests {
         }
         let body = Bytes::from_static(b"\xc1");
         let broken = check(&Frame { body, ..valid }, ListenerKind::Client);
-        assert!(matches!(broken, Err(RequestError::Malformed { kind: 1, .. })));
+        std::assert_matches!(broken, Err(RequestError::Malformed { kind: 1, .. }));
     }
 
     #[test]

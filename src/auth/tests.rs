@@ -44,7 +44,7 @@ fn a_login_is_invalid_after_a_password_change_or_a_recreation_of_the_user() {
     let deleted = changed(&added, "ada", UserEdit::Delete).unwrap();
     let again = changed(&deleted, "ada", add(None, "carts", Role::Read)).unwrap();
     for epoch in [with_password, deleted, again] {
-        assert!(matches!(get(&epoch), Err(RequestError::Unauthenticated { .. })));
+        std::assert_matches!(get(&epoch), Err(RequestError::Unauthenticated { .. }));
     }
 }
 

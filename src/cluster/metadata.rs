@@ -415,7 +415,7 @@ mod tests {
     #[test]
     fn a_bucket_with_n_above_the_member_count_is_refused() {
         let refused = ring(4).with_bucket(carts(5), &mut Always(0));
-        assert!(matches!(refused, Err(RequestError::BadBucket { .. })));
+        std::assert_matches!(refused, Err(RequestError::BadBucket { .. }));
         assert!(ring(5).with_bucket(carts(5), &mut Always(0)).is_ok());
     }
 

@@ -305,7 +305,7 @@ mod tests {
         let plan = |states: &[MemberState]| ring().plan(&list(states));
         assert_eq!(plan(&[Active; 4]), Err(PlanError::Same { epoch: 1 }));
         let refused = plan(&[Leaving, Leaving, Active, Active]);
-        assert!(matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 2, replicas: 3, .. }))));
+        std::assert_matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 2, replicas: 3, .. })));
         let next = plan(&[Leaving, Active, Active, Active]).unwrap();
         let owners = [2, 3, 4].map(NodeId);
         assert_eq!((next.number, next.members.len()), (2, 3));
@@ -372,7 +372,7 @@ mod tests {
         let plan = |states: &[MemberState]| ring_of(2).plan(&list(states));
         assert_eq!(plan(&[Active; 2]), Err(PlanError::Same { epoch: 1 }));
         let refused = plan(&[Leaving, Active]);
-        assert!(matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 1, replicas: 3, .. }))));
+        std::assert_matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 1, replicas: 3, .. })));
     }
 
     /// The warnings for three nodes, each of which owns all of 100 partitions.

@@ -221,8 +221,8 @@ mod tests {
         let new = new_cluster();
         let ring = after(&new, new.with_restore(&begin("one", 7), Generation(1)).unwrap());
         let refusal = |backup, id| ring.with_restore(&begin(backup, id), Generation(1)).unwrap_err();
-        assert!(matches!(refusal("other", 7), RequestError::LayoutRefused { .. }));
-        assert!(matches!(refusal("one", 8), RequestError::BucketExists { .. }));
+        std::assert_matches!(refusal("other", 7), RequestError::LayoutRefused { .. });
+        std::assert_matches!(refusal("one", 8), RequestError::BucketExists { .. });
     }
 
     #[test]

@@ -214,11 +214,11 @@ fn a_node_that_is_no_founding_member_needs_addresses_of_its_own() {
     assert_eq!(addresses, ("127.0.0.1:7430", "127.0.0.1:7431"));
     assert_eq!(config.peers().count(), 3);
     let without = joining("127.0.0.1:7430", "").unwrap_err();
-    assert!(matches!(without, ConfigError::NoAddress { .. }));
+    std::assert_matches!(without, ConfigError::NoAddress { .. });
     let taken = joining("127.0.0.1:7411", "127.0.0.1:7411").unwrap_err();
     assert_eq!(taken.to_string(), "node.bridge = \"127.0.0.1:7411\" is used by two members; each needs its own");
     let elsewhere = joining("127.0.0.1:7430", "10.0.0.1:7411").unwrap_err();
-    assert!(matches!(elsewhere, ConfigError::NotLoopback { .. }));
+    std::assert_matches!(elsewhere, ConfigError::NotLoopback { .. });
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn an_address_other_than_loopback_needs_the_insecure_setting() {
         ("listen.client", "example.org:7400"),
         ("listen.client", "[::]:7400"),
     ] {
-        assert!(matches!(with(&[(key, address.into())]), Err(ConfigError::NotLoopback { .. })), "{address}");
+        std::assert_matches!(with(&[(key, address.into())]), Err(ConfigError::NotLoopback { .. }), "{address}");
         assert!(with(&[(key, address.into()), ("listen.insecure", true.into())]).is_ok());
     }
     let elsewhere = members(&[(1, "127.0.0.1:1", "127.0.0.1:2"), (2, "10.0.0.1:1", "10.0.0.1:2")]);
@@ -283,7 +283,7 @@ fn the_default_memory_budget_matches_the_default_config_file() {
 fn a_wildcard_address_cannot_be_advertised() {
     for (key, address) in [("node.client", "0.0.0.0:7400"), ("node.bridge", "[::]:7401")] {
         let loaded = with(&[(key, address.into()), ("listen.insecure", true.into())]);
-        assert!(matches!(loaded, Err(ConfigError::Unspecified { .. })), "{address}");
+        std::assert_matches!(loaded, Err(ConfigError::Unspecified { .. }), "{address}");
     }
 }
 

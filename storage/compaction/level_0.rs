@@ -159,7 +159,7 @@ mod tests {
         let throttled = periods().filter(|limits| limits.throttles_compactions());
         assert_eq!(QUIET.as_secs() * throttled.count() as u64, 120);
         let last = periods().last().unwrap();
-        assert!(matches!(last, Limits::Draining { .. }));
+        std::assert_matches!(last, Limits::Draining { .. });
         assert_eq!(last.lowered(level_0(16, 100), false), Limits::Normal);
     }
 

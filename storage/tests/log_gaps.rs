@@ -36,7 +36,7 @@ fn no_write_after_a_wal_gap_is_replayed() {
 #[test]
 fn a_gap_in_synced_writes_is_refused() {
     let opened = open(&with_gap(Durability::Synced));
-    assert!(matches!(opened, Err(OpenError::LostSynced { .. })), "{opened:?}");
+    std::assert_matches!(opened, Err(OpenError::LostSynced { .. }));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_missing_log_between_others_is_refused() {
     let (directory, _) = written(Durability::Synced);
     fs::remove_file(&logs(directory.path())[1]).unwrap();
     let opened = open(&directory);
-    assert!(matches!(opened, Err(OpenError::LostSynced { .. })), "{opened:?}");
+    std::assert_matches!(opened, Err(OpenError::LostSynced { .. }));
 }
 
 /// RocksDB passes over zeros in silence if the next block begins with a write.

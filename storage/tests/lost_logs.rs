@@ -29,7 +29,7 @@ fn a_store_without_its_wal_is_refused_and_opens_once_the_wal_is_back() {
     let moved = |log: &Path| log.with_extension("moved");
     logs.iter().for_each(|log| fs::rename(log, moved(log)).unwrap());
     let refused = RocksStore::open(options(directory.path())).err();
-    assert!(matches!(refused, Some(OpenError::LogsMissing { .. })), "{refused:?}");
+    std::assert_matches!(refused, Some(OpenError::LogsMissing { .. }));
     logs.iter().for_each(|log| fs::rename(moved(log), log).unwrap());
     let store = RocksStore::open(options(directory.path())).unwrap();
     assert_eq!(all(&store, Family::Objects).len(), 2);

@@ -60,10 +60,8 @@ fn a_truncated_or_missing_table_is_refused_although_it_is_not_opened() {
     let refused = |len: u64| {
         let error = RocksStore::open(limited(directory.path())).err().unwrap();
         assert!(error.is_damage());
-        assert!(
-            matches!(&error, OpenError::DamagedTable { path, found, .. } if *path == table && *found == len),
-            "{error}"
-        );
+        std::assert_matches!(&error, OpenError::DamagedTable { path, found, .. } if *path == table && *found == len,
+            "{error}");
     };
     fs::write(&table, b"cut").unwrap();
     refused(3);

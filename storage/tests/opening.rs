@@ -31,7 +31,7 @@ fn a_store_can_t_be_opened_twice() {
     let directory = TempDir::new().unwrap();
     let store = open(directory.path(), |_| {}).unwrap();
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::AlreadyOpen { path } if path == directory.path()));
+    std::assert_matches!(refused, OpenError::AlreadyOpen { path } if path == directory.path());
     assert!(is_open(directory.path()));
     drop(store);
     assert!(!is_open(directory.path()));
@@ -43,8 +43,9 @@ fn the_store_of_another_node_is_refused() {
     let directory = TempDir::new().unwrap();
     open(directory.path(), |_| {}).unwrap();
     let refused = open(directory.path(), |options| options.node = NodeId(2)).err().unwrap();
-    assert!(
-        matches!(&refused, OpenError::BelongsToAnotherNode { found: NodeId(1), wanted: NodeId(2), .. }),
+    std::assert_matches!(
+        &refused,
+        OpenError::BelongsToAnotherNode { found: NodeId(1), wanted: NodeId(2), .. },
         "{refused}"
     );
     let place = directory.path().display();
@@ -57,10 +58,10 @@ fn the_store_of_another_cluster_is_refused() {
     let directory = TempDir::new().unwrap();
     open(directory.path(), |_| {}).unwrap();
     let refused = open(directory.path(), |options| options.cluster = ClusterId(2));
-    assert!(matches!(
+    std::assert_matches!(
         refused.err().unwrap(),
         OpenError::BelongsToAnotherCluster { found: ClusterId(1), wanted: ClusterId(2), .. }
-    ));
+    );
 }
 
 #[test]
@@ -104,7 +105,7 @@ fn a_store_without_its_fixed_settings_is_refused() {
         database.delete_cf(meta, FixedSettings::KEY).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::DamagedSettings { .. }), "{refused}");
+    std::assert_matches!(refused, OpenError::DamagedSettings { .. }, "{refused}");
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn a_store_of_a_later_format_is_refused_by_its_number() {
         database.create_cf("a family of later", &Options::default()).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::UnknownFormat { found: 99, supported: STORE_FORMAT, .. }), "{refused}");
+    std::assert_matches!(refused, OpenError::UnknownFormat { found: 99, supported: STORE_FORMAT, .. }, "{refused}");
 }
 
 #[test]
@@ -155,7 +156,7 @@ fn a_damaged_identity_is_refused() {
         database.put_cf(meta, Identity::KEY, &damaged).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::DamagedIdentity { len: 40, .. }), "{refused}");
+    std::assert_matches!(refused, OpenError::DamagedIdentity { len: 40, .. }, "{refused}");
 }
 
 #[test]
@@ -167,7 +168,7 @@ fn data_without_an_identity_is_refused() {
         database.delete_cf(meta, Identity::KEY).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::NoIdentity { .. }), "{refused}");
+    std::assert_matches!(refused, OpenError::NoIdentity { .. }, "{refused}");
 }
 
 #[test]
@@ -175,7 +176,7 @@ fn a_directory_with_other_files_is_refused_and_unchanged() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("letters.txt"), "mine").unwrap();
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(&refused, OpenError::NotAStore { file, .. } if file == "letters.txt"), "{refused}");
+    std::assert_matches!(&refused, OpenError::NotAStore { file, .. } if file == "letters.txt", "{refused}");
     assert!(!directory.path().join("CURRENT").exists());
 }
 
@@ -187,7 +188,7 @@ fn a_store_that_lost_its_manifest_is_not_taken_for_an_empty_directory() {
     fs::remove_file(directory.path().join("CURRENT")).unwrap();
     assert!(holds_store(directory.path()));
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(matches!(refused, OpenError::NotAStore { .. }), "{refused}");
+    std::assert_matches!(refused, OpenError::NotAStore { .. }, "{refused}");
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn an_interrupted_creation_starts_again() {
 fn a_path_that_can_t_be_created_is_a_system_error() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let refused = open(&file.path().join("below a file"), |_| {});
-    assert!(matches!(refused.err().unwrap(), OpenError::Io { .. }));
+    std::assert_matches!(refused.err().unwrap(), OpenError::Io { .. });
 }
 
 #[test]
@@ -265,7 +266,7 @@ fn writes_that_a_tool_without_the_merge_operator_has_dropped_are_noticed() {
     drop(store);
     edit(directory.path(), |_| {});
     let refused = open(directory.path(), |_| {}).err();
-    assert!(matches!(refused, Some(OpenError::LostSynced { .. })), "{refused:?}");
+    std::assert_matches!(refused, Some(OpenError::LostSynced { .. }));
 }
 
 /// Changes the database behind the store's back.

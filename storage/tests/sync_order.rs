@@ -125,7 +125,7 @@ struct IntoFile {
 impl CompletionSink for IntoFile {
     fn complete(&self, completions: Vec<Completion>) {
         for completion in completions {
-            assert!(matches!(completion, Completion::Committed { .. }));
+            std::assert_matches!(completion, Completion::Committed { .. });
             self.file.lock().unwrap().write_all(b"1").unwrap();
             self.told.send(()).unwrap();
         }

@@ -33,7 +33,7 @@ fn an_oversized_frame_is_refused_by_its_length_and_the_connection_closed() {
         let mut raw = Raw::greeted(&cluster).await;
         raw.send(&(CLIENT_FRAME_LEN_MAX + 1).to_be_bytes()).await;
         let error = raw.error().await;
-        assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::BadFrame { .. });
         assert!(error.to_string().contains(&CLIENT_FRAME_LEN_MAX.to_string()), "{error}");
         raw.assert_closed().await;
         Raw::greeted(&cluster).await.assert_alive().await;
@@ -66,7 +66,7 @@ fn a_reply_frame_from_a_client_closes_its_connection_after_pending_replies() {
         let last = raw.answer().await.expect("a farewell");
         assert_eq!((last.kind, last.call), (Kind::NONE, 0));
         let error: RequestError = decode(last.kind, &last.body).unwrap();
-        assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::BadFrame { .. });
         assert!(error.to_string().contains("call 8"), "{error}");
         raw.assert_closed().await;
     });
@@ -82,7 +82,7 @@ fn a_bad_frame_right_after_hello_is_refused_after_the_welcome() {
         let welcome = raw.answer().await.expect("a welcome");
         assert_eq!((welcome.call, welcome.flags), (1, Flags::REPLY));
         let error = raw.error().await;
-        assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::BadFrame { .. });
         raw.assert_closed().await;
     });
 }
@@ -113,7 +113,7 @@ fn false_lengths_and_deep_nesting_are_malformed_without_a_disconnect() {
         for body in [deep, lying, cut, longer, Vec::new(), vec![0xc1]] {
             raw.ask(Put::KIND, 6, Bytes::from(body)).await;
             let error = raw.error().await;
-            assert!(matches!(error, RequestError::Malformed { kind: 17, .. }), "{error:?}");
+            std::assert_matches!(error, RequestError::Malformed { kind: 17, .. });
         }
         raw.assert_alive().await;
     });
@@ -173,7 +173,7 @@ fn a_client_without_hello_or_for_another_cluster_is_disconnected() {
         let mut stranger = Raw::connect(&address).await;
         stranger.ask(Hello::KIND, 1, encode(&hello(Some(1)))).await;
         let error = stranger.error().await;
-        assert!(matches!(error, RequestError::WrongCluster { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::WrongCluster { .. });
         stranger.assert_closed().await;
     });
 }
@@ -186,7 +186,7 @@ fn an_oversized_hello_is_refused_on_the_client_port_and_the_bridge() {
             let mut raw = Raw::connect(address).await;
             raw.send(&(HELLO_FRAME_LEN_MAX + 1).to_be_bytes()).await;
             let error = raw.error().await;
-            assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+            std::assert_matches!(error, RequestError::BadFrame { .. });
             let limit = HELLO_FRAME_LEN_MAX.to_string();
             assert!(error.to_string().contains(&limit), "{error}");
             raw.assert_closed().await;
@@ -263,7 +263,7 @@ fn a_node_with_other_cluster_settings_is_disconnected() {
         };
         raw.ask(Hello::KIND, 1, encode(&stranger)).await;
         let error = raw.error().await;
-        assert!(matches!(error, RequestError::SettingDiffers { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::SettingDiffers { .. });
         raw.assert_closed().await;
         Raw::greeted(&cluster).await.assert_alive().await;
     });
@@ -284,7 +284,7 @@ fn requests_of_a_peer_beyond_its_credits_are_refused_as_overloaded() {
             let answer = raw.answer().await.expect("every question has an answer");
             if answer.flags.is_error() {
                 let error: RequestError = decode(answer.kind, &answer.body).unwrap();
-                assert!(matches!(error, RequestError::Overloaded { .. }), "{error:?}");
+                std::assert_matches!(error, RequestError::Overloaded { .. });
             } else {
                 told += 1;
             }

@@ -122,7 +122,7 @@ fn timed_out_calls_are_not_delivered_to_an_extension_that_was_blocked() {
         let harm = encode(&Harm::Answer);
         hasty.ask_within(50, Harm::KIND, 2, harm).await;
         let given_up = hasty.error().await;
-        assert!(matches!(given_up, RequestError::TimedOut { .. }), "{given_up:?}");
+        std::assert_matches!(given_up, RequestError::TimedOut { .. });
         watched.release();
         blocked.await.unwrap().unwrap();
         client.ask(&Harm::Answer).await.unwrap();

@@ -104,7 +104,7 @@ fn a_transaction_of_an_extension_writes_all_keys_or_none() {
         let create = async |keys: [&str; 2]| client.ask(&CreateBoth(keys.map(str::to_owned))).await;
         assert_eq!(create(["ada/1", "bob/1"]).await?, 2);
         let refused = create(["ada/2", "bob/1"]).await.unwrap_err();
-        assert!(matches!(refused.refusal(), Some(RequestError::TransactionFailed { .. })), "{refused}");
+        std::assert_matches!(refused.refusal(), Some(RequestError::TransactionFailed { .. }), "{refused}");
         assert!(client.bucket("orders").get("ada/2").await?.values.is_empty());
         Ok(())
     });

@@ -39,7 +39,7 @@ async fn crowd(cluster: &Cluster, watched: &Watched, count: usize, len: usize) {
     skip(WAIT).await;
     for mut requester in askers {
         let given_up = requester.error().await;
-        assert!(matches!(given_up, RequestError::TimedOut { .. }), "{given_up:?}");
+        std::assert_matches!(given_up, RequestError::TimedOut { .. });
     }
 }
 
@@ -55,7 +55,7 @@ async fn is_full(client: &Client) -> bool {
         Ok(()) => false,
         asked => {
             let refused = refusal(asked);
-            assert!(matches!(refused, RequestError::Overloaded { .. }), "{refused:?}");
+            std::assert_matches!(refused, RequestError::Overloaded { .. });
             true
         }
     }
@@ -88,7 +88,7 @@ fn extension_calls_are_also_limited_by_bytes() {
         assert!(!is_full(&client).await, "a small one has room");
         let large = Harm::Wait(Bytes::from(vec![7; 8000]));
         let refused = refusal(client.ask(&large).await);
-        assert!(matches!(refused, RequestError::Overloaded { .. }), "{refused:?}");
+        std::assert_matches!(refused, RequestError::Overloaded { .. });
         watched.answers.add_permits(100);
         while client.ask(&large).await.is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -109,7 +109,7 @@ fn unanswered_extension_calls_do_not_use_up_the_other_credits_of_a_peer() {
         let refused = raw.answer().await.expect("an answer");
         let error: RequestError = decode(refused.kind, &refused.body).unwrap();
         assert_eq!(refused.call, credits + 2);
-        assert!(matches!(error, RequestError::Overloaded { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::Overloaded { .. });
         raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull {})).await;
         let answer = raw.answer().await.unwrap();
         assert_eq!((answer.call, answer.flags), (1, Flags::REPLY));

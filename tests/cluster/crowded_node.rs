@@ -104,13 +104,13 @@ fn a_frame_one_byte_over_the_limit_is_refused_though_it_was_sent_whole() {
         let mut raw = Raw::greeted(&cluster).await;
         raw.send(&frame).await;
         let error = raw.error().await;
-        assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::BadFrame { .. });
         raw.assert_closed().await;
         // Nobody has greeted yet, and the limit is lower.
         let mut stranger = Raw::connect(&cluster.nodes[0].client_address).await;
         stranger.send(&frame).await;
         let error = stranger.error().await;
-        assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
+        std::assert_matches!(error, RequestError::BadFrame { .. });
     });
 }
 
@@ -135,13 +135,13 @@ fn unfinished_frames_of_one_address_are_refused_beyond_its_share() {
         let answer = answer.expect("an answer to the half frame");
         assert_eq!((answer.kind, answer.call), (Put::KIND, 7));
         let error: RequestError = decode(answer.kind, &answer.body).unwrap();
-        assert!(matches!(error, RequestError::Overloaded { .. }), "{error}");
+        std::assert_matches!(error, RequestError::Overloaded { .. }, "{error}");
         refused.send(&frame[HALF..]).await;
         refused.assert_alive().await;
         for mut raw in greedy {
             raw.send(&frame[HALF..]).await;
             let error = raw.error().await;
-            assert!(matches!(error, RequestError::Malformed { .. }), "{error}");
+            std::assert_matches!(error, RequestError::Malformed { .. }, "{error}");
         }
     });
 }

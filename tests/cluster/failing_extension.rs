@@ -60,7 +60,7 @@ fn an_extension_that_panics_too_often_ends_and_its_node_goes_on() {
             let client = once(&cluster, 0).await;
             for turn in 0..3 {
                 let lost = refusal(client.ask(&harm).await);
-                assert!(matches!(lost, RequestError::CallLost { .. }), "{lost:?}");
+                std::assert_matches!(lost, RequestError::CallLost { .. });
                 // A future's panic is known a moment after its answer.
                 while is_well(&status(&client).await.state) {}
                 let last = status(&client).await;
@@ -69,7 +69,7 @@ fn an_extension_that_panics_too_often_ends_and_its_node_goes_on() {
                         if delay_ms == 100 << turn);
                     assert!(resting, "{last:?}");
                     let refused = refusal(client.ask(&Harm::Answer).await);
-                    assert!(matches!(refused, RequestError::NotServing { .. }), "{refused:?}");
+                    std::assert_matches!(refused, RequestError::NotServing { .. });
                 }
                 assert_eq!(last.restarts, turn);
                 rested(&client).await;
@@ -180,7 +180,7 @@ fn pending_calls_are_lost_when_an_extension_restarts() {
         client.ask(&Harm::Panic).await.unwrap_err();
         let told = tokio::time::timeout(SOON, waiting).await;
         let lost = told.expect("it is told at once").unwrap();
-        assert!(matches!(lost, RequestError::CallLost { .. }), "{lost:?}");
+        std::assert_matches!(lost, RequestError::CallLost { .. });
         rested(&client).await;
         assert_eq!(status(&client).await.restarts, 1, "it was one failure");
         watched.answers.add_permits(1);
@@ -217,7 +217,7 @@ fn a_queued_call_that_panics_after_a_restart_counts_as_a_new_failure() {
         let (panic, later) = (client.ask(&Harm::Panic), client.ask(&Harm::PanicLater));
         let (panic, later) = futures::future::join(panic, later).await;
         for lost in [refusal(panic), refusal(later)] {
-            assert!(matches!(lost, RequestError::CallLost { .. }), "{lost:?}");
+            std::assert_matches!(lost, RequestError::CallLost { .. });
         }
         assert_eq!(watched.handled.load(Ordering::Relaxed), 2);
         while is_well(&status(&client).await.state) {}
@@ -236,7 +236,7 @@ fn calls_lost_in_an_extension_restart_count_as_no_further_failure() {
         let waiting = waiting(&cluster, &watched).await;
         cluster.panic(0, "harmful").await;
         let lost = waiting.await.unwrap();
-        assert!(matches!(lost, RequestError::CallLost { .. }), "{lost:?}");
+        std::assert_matches!(lost, RequestError::CallLost { .. });
         client.ask(&Harm::Answer).await.unwrap();
         assert!(is_well(&status(&client).await.state));
         assert_eq!(status(&client).await.restarts, 1);

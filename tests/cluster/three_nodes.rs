@@ -105,12 +105,12 @@ fn a_forged_context_and_an_unknown_bucket_are_refused() {
         let written = bucket.put("mine", "value").send().await.unwrap();
         let foreign = bucket.put("other", "value").context(written.context).send().await;
         let refusal = foreign.unwrap_err();
-        assert!(matches!(refusal.refusal(), Some(RequestError::BadContext(_))), "{refusal:?}");
+        std::assert_matches!(refusal.refusal(), Some(RequestError::BadContext(_)), "{refusal:?}");
         let unknown = client.bucket("nowhere").get("key").send().await.unwrap_err();
         let named = |name: &str| name == "nowhere";
-        assert!(matches!(unknown.refusal(), Some(RequestError::UnknownBucket { name }) if named(name)), "{unknown:?}");
+        std::assert_matches!(unknown.refusal(), Some(RequestError::UnknownBucket { name }) if named(name), "{unknown:?}");
         let empty = bucket.delete("mine").context(Context::default()).send().await;
-        assert!(matches!(empty, Err(Error::Refused { .. })), "{empty:?}");
+        std::assert_matches!(empty, Err(Error::Refused { .. }));
     });
 }
 

@@ -43,12 +43,12 @@ fn after_an_upgrade_an_old_node_is_refused_and_an_old_client_is_served() {
         // The configuration has the founding version 1.
         assert_eq!(client.cluster().await.unwrap().version, 2);
         let error = Raw::with_hello_of_member(&cluster, 0, 3, OF_RELEASE_1_0).await.error().await;
-        assert!(matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 2), "{error}");
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 2, "{error}");
         for _ in 0..2 {
             assert_eq!(client.upgrade_cluster().await.unwrap().version, 3);
         }
         let error = Raw::with_hello_of_member(&cluster, 0, 3, OLD).await.error().await;
-        assert!(matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3), "{error}");
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3, "{error}");
         let mut old_client = Raw::connect(&cluster.nodes[0].client_address).await;
         old_client
             .ask(Hello::KIND, 1, encode_as(Hello::KIND, &Hello { versions: OF_RELEASE_1_0, ..hello(None) }))

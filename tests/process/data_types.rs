@@ -151,7 +151,7 @@ async fn foreign_cursors_are_refused(user: &User) {
         (client.bucket("files").scan().reverse(), "other direction"),
     ] {
         let error = scan.cursor(cursor.clone()).page().await.unwrap_err();
-        assert!(matches!(error.refusal(), Some(RequestError::BadCursor(_))), "{error}");
+        std::assert_matches!(error.refusal(), Some(RequestError::BadCursor(_)), "{error}");
         assert!(error.to_string().contains(cause), "{error}");
     }
 }

@@ -68,7 +68,7 @@ async fn a_command_that_waits_at_a_frozen_node_is_authorized_by_the_newest_users
         deletion
     );
     for error in [added.unwrap_err(), left.unwrap_err()] {
-        assert!(matches!(error.refusal(), Some(RequestError::Unauthenticated { .. })), "{error}");
+        std::assert_matches!(error.refusal(), Some(RequestError::Unauthenticated { .. }), "{error}");
     }
     assert_eq!(admin.users().await.unwrap().len(), 1);
 }
@@ -85,7 +85,7 @@ async fn the_roles_on_a_bucket_outlast_its_truncation_and_end_with_its_deletion(
     secure.admin.delete_bucket("team").await.unwrap();
     secure.admin.create_bucket(policy).await.unwrap();
     let refused = eventually(async || team.get("plan").await.err()).await;
-    assert!(matches!(refused.refusal(), Some(RequestError::Forbidden { .. })), "{refused}");
+    std::assert_matches!(refused.refusal(), Some(RequestError::Forbidden { .. }), "{refused}");
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn the_admin_of_one_bucket_merges_no_raw_increments() {
     secure.add("owner", Some((Role::Admin, "default"))).await;
     let refused =
         login(&secure, 1, "owner").await.bucket("default").counter("page").merge(Bytes::new()).await.unwrap_err();
-    assert!(matches!(refused.refusal(), Some(RequestError::Forbidden { .. })), "{refused}");
+    std::assert_matches!(refused.refusal(), Some(RequestError::Forbidden { .. }), "{refused}");
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_cursor_shows_no_key_and_is_refused_by_another_cluster() {
     let cursor = client.ask(&list).await.unwrap().next;
     assert!(!cursor.is_empty() && !String::from_utf8_lossy(&cursor).contains("a-telling-key"));
     let refused = other.client().await.ask(&List { cursor, ..list }).await.unwrap_err();
-    assert!(matches!(refused.refusal(), Some(RequestError::BadCursor(_))), "{refused}");
+    std::assert_matches!(refused.refusal(), Some(RequestError::BadCursor(_)), "{refused}");
 }
 
 #[tokio::test]
@@ -120,10 +120,10 @@ async fn the_certificate_of_a_decommissioned_node_opens_no_link_until_the_node_j
     let read = |name| fs::read(secure.path(name)).unwrap();
     let tls = Tls::from_pem(&read("ca/ca.crt"), Some((&read("node-3/node.crt"), &read("node-3/node.key")))).unwrap();
     let refused = Raw::open(&tls, &secure.cluster.bridge(1)).await.hello(node(3), None).await;
-    assert!(matches!(refused, Err(RequestError::Decommissioned { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(RequestError::Decommissioned { .. }));
     let foreign = Hello { versions: PROTOCOL_VERSIONS, cluster: Some(vec![8; 16]), peer_kind: node(3), login: None };
     let refused = Raw::open(&tls, &secure.cluster.bridge(1)).await.ask(Hello::KIND, encode(&foreign)).await;
-    assert!(matches!(refused, Err(RequestError::WrongCluster { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(RequestError::WrongCluster { .. }));
 
     secure.cluster.start_node(3);
     assert_eq!(secure.cluster.ends(3).await, Some(0));

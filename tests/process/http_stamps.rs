@@ -144,7 +144,7 @@ async fn a_truncation_is_no_client_error_for_a_write_that_the_node_stamps() {
         while truncations.get() < 20 {
             let put = cache.put(node, &[ARRIVAL], "value").await;
             let body = String::from_utf8_lossy(&put.body);
-            assert!(matches!(put.status, 204 | 503), "{body}");
+            std::assert_matches!(put.status, 204 | 503, "{body}");
         }
     };
     let writers = futures::future::join_all((0..24).map(|writer| write(1 + writer % 3)));

@@ -47,7 +47,7 @@ async fn conditions_and_bounds_are_exact_with_a_majority_and_refused_without_one
 
     cluster.kill(2).await;
     let error = cluster.client_of(1).await.bucket("locks").get("limit").await.unwrap_err();
-    assert!(matches!(error.refusal(), Some(RequestError::OwnersDown { required: 2, up: 1, .. })), "{error}");
+    std::assert_matches!(error.refusal(), Some(RequestError::OwnersDown { required: 2, up: 1, .. }), "{error}");
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_lock_renews_its_lease_and_ends_its_command_when_the_lease_is_lost() {
     assert!(timeout(PATIENCE, both).await.unwrap().0.failed(3).contains("lease"));
     assert_eq!(bucket.get("job").await.unwrap().value().unwrap().unwrap(), "thief");
     let plain = bucket.client().bucket("default").lock("job").await.unwrap_err();
-    assert!(matches!(plain.refusal(), Some(RequestError::NotLinearizable { .. })));
+    std::assert_matches!(plain.refusal(), Some(RequestError::NotLinearizable { .. }));
 }
 
 #[tokio::test]

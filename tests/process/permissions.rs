@@ -208,7 +208,7 @@ async fn the_slow_log_shows_a_key_only_to_its_readers_and_a_user_only_to_that_us
 async fn check_messages(secure: &Secure) {
     let endpoint = secure.cluster.endpoint(1);
     let nobody = Raw::open(&secure.tls, &endpoint).await.hello(client(), None).await;
-    assert!(matches!(nobody, Err(RequestError::Unauthenticated { .. })), "{nobody:?}");
+    std::assert_matches!(nobody, Err(RequestError::Unauthenticated { .. }));
     for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
         let without_hello = Raw::open(&secure.tls, &endpoint).await.ask(entry.kind, body_of(entry.name)).await;
         assert_eq!(without_hello, Err(RequestError::HelloExpected));
@@ -282,7 +282,7 @@ async fn a_revocation_reaches_an_open_connection_and_no_secret_reaches_a_log() {
     assert_eq!(refused.to_string(), r#"shop needs the role read on the bucket "default""#);
     secure.admin.change_user("shop", UserEdit::Password(Password("battery staple".to_owned()))).await.unwrap();
     let ended = eventually(async || shop.client().status().await.err()).await;
-    assert!(matches!(ended.refusal(), Some(RequestError::Unauthenticated { .. })), "{ended}");
+    std::assert_matches!(ended.refusal(), Some(RequestError::Unauthenticated { .. }), "{ended}");
     let old = secure.builder(2).login("shop", PASSWORD).build().await.unwrap_err();
     assert_eq!(old.kind(), ErrorKind::NotAllowed, "{old}");
 

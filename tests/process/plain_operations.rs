@@ -53,7 +53,7 @@ async fn replace_delete_and_expire_need_no_context_under_any_conflict_rule() {
     }
     let bucket = client.bucket("default");
     try_join_all(["a", "b"].map(|value| bucket.put("siblings", value).send())).await.unwrap();
-    assert!(matches!(bucket.persist("siblings").await, Err(Error::Conflict(_))));
+    std::assert_matches!(bucket.persist("siblings").await, Err(Error::Conflict(_)));
     let refused = bucket.delete("siblings").context(Context::default()).await.unwrap_err();
     assert_eq!(refused.refusal(), Some(&RequestError::ContextRequired));
 }
@@ -94,15 +94,19 @@ async fn sets_and_counters_return_their_results() {
     assert_eq!(tags.remove_all(["a", "c", "d"]).await.unwrap().found, 2);
     assert_eq!((tags.contains("a").await.unwrap(), tags.contains("b").await.unwrap()), (false, true));
     let numbers = |numbers: std::ops::Range<u32>| tags.add_all(numbers.map(|number| number.to_string()));
-    assert!(matches!(
+    std::assert_matches!(
         numbers(0..257).await.unwrap_err().refusal(),
         Some(RequestError::BatchTooLong { limit: 256, .. })
-    ));
+    );
     for first in [0, 250, 500] {
         numbers(first..first + 250).await.unwrap();
     }
     let full = numbers(750..1000).await.unwrap_err();
-    assert!(matches!(full.refusal(), Some(RequestError::SetFull { elements: 1001, elements_max: 1000, .. })), "{full}");
+    std::assert_matches!(
+        full.refusal(),
+        Some(RequestError::SetFull { elements: 1001, elements_max: 1000, .. }),
+        "{full}"
+    );
     assert_eq!(client.bucket("sets").delete("tags").await.unwrap().found, 751, "a refused add adds nothing");
 }
 

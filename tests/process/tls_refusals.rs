@@ -59,8 +59,8 @@ async fn plaintext_and_stalled_handshakes_are_refused() {
     assert_eq!(Raw::open(&TcpConnect, &bridge).await.hello(node(2), None).await, Err(RequestError::TlsRequired));
     assert_eq!(send(&TcpConnect, &address_of(&endpoint), "GET /metrics", &[], b"").await.problem(), "400 TlsRequired");
     let leaked = Client::builder().endpoints([&endpoint]).login("admin", PASSWORD).build().await;
-    assert!(matches!(leaked, Err(Error::LoginWithoutTls)));
-    assert!(matches!(stalled.reply().await, Err(RequestError::BadFrame { cause }) if cause.contains("no handshake")));
+    std::assert_matches!(leaked, Err(Error::LoginWithoutTls));
+    std::assert_matches!(stalled.reply().await, Err(RequestError::BadFrame { cause }) if cause.contains("no handshake"));
 }
 
 #[tokio::test]

@@ -101,7 +101,7 @@ async fn a_former_holder_of_a_lock_can_write_no_more() {
     let _second = shop.lock(name).value("host-2").await.unwrap();
     assert_eq!(shop.next_lock_holder(name, Some(&seen)).await.unwrap().unwrap().value, "host-2");
     let late = client.transact([first.still_held(), shop.item("jobs/1").put("late")]).await.unwrap_err();
-    assert!(matches!(late.refusal(), Some(RequestError::TransactionFailed { item: 0, .. })), "{late}");
+    std::assert_matches!(late.refusal(), Some(RequestError::TransactionFailed { item: 0, .. }), "{late}");
     assert_eq!(text_of(&shop, "jobs/1").await.unwrap(), "first");
 }
 
@@ -175,7 +175,7 @@ async fn each_item_needs_its_role_and_request_ids_are_private() {
     let clerk = secure.builder(2).login("clerk", PASSWORD).build().await.unwrap();
     let (stock, prices, id) = (clerk.bucket("stock"), clerk.bucket("prices"), clerk.new_request_id());
     let refused = clerk.transact([stock.item("soap").add(1), prices.item("soap").if_absent()]).await.unwrap_err();
-    assert!(matches!(refused.refusal(), Some(RequestError::Forbidden { .. })), "{refused}");
+    std::assert_matches!(refused.refusal(), Some(RequestError::Forbidden { .. }), "{refused}");
     clerk.transact([stock.item("soap").add(1)]).request_id(id).await.unwrap();
     let admin = &secure.admin;
     let own = admin.transact([admin.bucket("stock").item("soap").add(1)]).request_id(id).await.unwrap();

@@ -26,7 +26,7 @@ async fn an_update_merges_siblings_and_a_conflict_is_no_missing_key() {
     assert_eq!(stored.values[0].attributes.content_type, "application/json");
 
     bytes.put("text", "not a number").await.unwrap();
-    assert!(matches!(add("text").await, Err(Error::Codec { .. })));
+    std::assert_matches!(add("text").await, Err(Error::Codec { .. }));
 
     // Eight updates of one key at once exceed its limit of two siblings, and none is lost.
     let concat =

@@ -70,7 +70,7 @@ fn a_read_that_fails_on_a_corrupt_record_starts_its_read_repair() {
         for other in others {
             handle(&mut cluster, b, other, "get");
         }
-        assert!(matches!(cluster.fate(1), Fate::Failed(_)));
+        std::assert_matches!(cluster.fate(1), Fate::Failed(_));
         assert!(!cluster.is_whole(a));
         // The repair asks B and C anew, and is sent to A.
         cluster.step(&SYNC(b));
@@ -90,7 +90,7 @@ fn a_corrupt_record_is_not_repaired_from_too_few_owners() {
     cluster.step(&SYNC(b));
     handle(&mut cluster, b, a, "get");
     cluster.step(&SYNC(b));
-    assert!(matches!(cluster.fate(1), Fate::Failed(_)));
+    std::assert_matches!(cluster.fate(1), Fate::Failed(_));
     assert!(cluster.is_quiet(), "nothing is sent to A");
     assert!(!cluster.is_whole(a));
     assert_eq!(cluster.heal_and_judge(), Vec::<String>::new());
@@ -101,7 +101,7 @@ fn a_corrupt_record_is_not_repaired_from_too_few_owners() {
 fn a_coordinator_with_a_corrupt_record_refuses_and_is_repaired() {
     let (mut cluster, [a, b, c]) = damaged();
     cluster.step(&PUT(a));
-    assert!(matches!(cluster.fate(1), Fate::Failed(_)));
+    std::assert_matches!(cluster.fate(1), Fate::Failed(_));
     for other in [b, c] {
         handle(&mut cluster, a, other, "get");
     }

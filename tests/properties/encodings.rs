@@ -173,7 +173,7 @@ fn false_lengths_in_a_record_are_refused_without_a_large_allocation() {
     for body in bodies {
         let grown = memory::growth(|| {
             let refused = Record::decode(&with_body(&body));
-            assert!(matches!(refused, Err(RecordError::Malformed { .. })), "{refused:?}");
+            std::assert_matches!(refused, Err(RecordError::Malformed { .. }));
         });
         assert!(grown < memory::SMALL, "{grown} bytes for {body:02x?}");
     }
@@ -192,6 +192,6 @@ fn deep_nesting_is_refused_without_a_stack_overflow() {
     ];
     for body in bodies {
         let refused = Record::decode(&with_body(&body));
-        assert!(matches!(refused, Err(RecordError::Malformed { .. })), "{refused:?}");
+        std::assert_matches!(refused, Err(RecordError::Malformed { .. }));
     }
 }

@@ -119,7 +119,7 @@ fn read_repair_writes_to_an_unresponsive_owner_once_the_others_have_failed() {
     let view = ring(3, ConflictRule::Siblings).layout().view();
     let found = RecordReply::Record(record(1).encode());
     machine.on_got(owners[2], view, id, found, now, &mut effects);
-    assert!(matches!(effects[..], [Effect::Execute(_)]), "{effects:?}");
+    std::assert_matches!(effects[..], [Effect::Execute(_)], "{effects:?}");
     effects.clear();
     let refused = ReplicaReply::Stored(Err(ReplicaError::Overloaded));
     machine.on_local(id, refused, now, &mut effects);

@@ -198,7 +198,7 @@ fn a_refusal_after_a_not_serving_owner_reaches_the_client_unchanged() {
 fn a_request_is_forwarded_to_the_next_owner_if_the_first_is_partitioned() {
     let alone = || Fate::Answered(owners_down(1));
     let answer = Outsider::new().run(put(), &[alone(), Fate::Done]);
-    assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
+    std::assert_matches!(answer, Some(Ok(_)));
     let answer = Outsider::new().run(strict_put(), &[alone(), alone(), alone()]);
     assert_eq!(answer, Some(Err(owners_down(1))));
 }
@@ -213,5 +213,5 @@ fn a_write_that_no_owner_serves_is_refused_or_goes_to_a_fallback() {
     assert_eq!(answer, Some(Err(nobody)));
     let fates = [idle(), idle(), idle(), Fate::Done];
     let answer = Outsider::new().run(put(), &fates);
-    assert!(matches!(answer, Some(Ok(_))), "a fallback: {answer:?}");
+    std::assert_matches!(answer, Some(Ok(_)), "a fallback: {answer:?}");
 }

@@ -159,7 +159,7 @@ fn a_hint_that_a_restarted_replica_has_lost_is_recorded_again() {
     let effects = &mut coordination.effects;
     coordination.machine.on_replica_restarted(NOW, effects);
     let commands = coordination.commands();
-    assert!(matches!(&commands[0].action, Action::RecordHints(owners) if owners.len() == 1));
+    std::assert_matches!(&commands[0].action, Action::RecordHints(owners) if owners.len() == 1);
 }
 
 #[test]

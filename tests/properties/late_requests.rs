@@ -14,6 +14,6 @@ fn a_request_past_its_deadline_is_refused_and_leaves_no_trace() {
     let late = request(put());
     let (now, mut effects) = (late.deadline, Vec::new());
     coordinator.start(late, now, WallTime(0), &mut effects);
-    assert!(matches!(effects[..], [Effect::Reply((), Err(RequestError::TimedOut { .. }))]), "{effects:?}");
+    std::assert_matches!(effects[..], [Effect::Reply((), Err(RequestError::TimedOut { .. }))], "{effects:?}");
     assert_eq!(coordinator.operations(), 0);
 }

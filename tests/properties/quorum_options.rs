@@ -80,5 +80,9 @@ fn the_w_of_a_get_does_not_change_its_read_repair() {
     coordinator.on_got(other, ring.layout().view(), id, found, NOW, &mut effects);
     effects.clear();
     coordinator.on_local(id, ReplicaReply::Stored(Ok(())), NOW, &mut effects);
-    assert!(matches!(effects[..], [Effect::Reply((), Ok(_))]), "two owners hold it, as the bucket wants: {effects:?}");
+    std::assert_matches!(
+        effects[..],
+        [Effect::Reply((), Ok(_))],
+        "two owners hold it, as the bucket wants: {effects:?}"
+    );
 }

@@ -116,7 +116,7 @@ fn records_count_against_the_read_budget_until_the_client_is_answered() {
         assert_eq!(got.values.len(), 1);
     }
     coordinator.start(request(get()), NOW, WallTime(0), &mut effects);
-    assert!(matches!(effects[..], [Effect::Execute(_)]), "room again");
+    std::assert_matches!(effects[..], [Effect::Execute(_)], "room again");
 }
 
 /// To ask the other owners for whole records would bring as much.

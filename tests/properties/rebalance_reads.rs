@@ -122,5 +122,5 @@ fn read_repair_goes_to_each_new_owner_that_could_complete_the_quorum() {
     let id = read_locally(&mut coordinator);
     coordinator.on_peer_up(NodeId(2));
     let effects = confirm(&mut coordinator, id);
-    assert!(matches!(effects[..], [Effect::Put(NodeId(2), _), Effect::Put(NodeId(4), _)]), "{effects:?}");
+    std::assert_matches!(effects[..], [Effect::Put(NodeId(2), _), Effect::Put(NodeId(4), _)], "{effects:?}");
 }

@@ -60,7 +60,7 @@ fn the_retry_of_an_applied_add_needs_no_room() {
     let record = apply(&mut other, ClientWrite { repeated: true, ..first }).unwrap();
     assert_eq!(Vec::from_iter(set::elements(&record, WallTime::UNKNOWN).into_keys()), [milk, tea]);
     let refused = apply(&mut other, add(4, &[eggs], Record::new()));
-    assert!(matches!(refused, Err(RequestError::SetFull { elements: 3, elements_max: 2, .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(RequestError::SetFull { elements: 3, elements_max: 2, .. }));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn an_add_must_fit_into_the_record_of_a_stale_owner() {
     let emptied = apply(&mut current, remove(2, large, &record)).unwrap();
 
     let refusal = apply(&mut stale, add(3, &[tea], emptied.clone())).err();
-    assert!(matches!(refusal, Some(RequestError::SetFull { .. })), "no SetFull");
+    std::assert_matches!(refusal, Some(RequestError::SetFull { .. }), "no SetFull");
     stale.execute(&key(b"cart"), Action::Merge(emptied.encode()));
     apply(&mut stale, add(3, &[tea], emptied)).unwrap();
 }

@@ -125,10 +125,10 @@ fn no_last_writer_wins_write_is_stamped_before_the_other_clocks_were_asked() {
         node: NodeId(1),
         cause: "its clock offset to the other nodes is not yet measured".to_owned(),
     };
-    assert!(matches!(&refused, Effect::Reply((), Err(error)) if *error == not_serving));
+    std::assert_matches!(&refused, Effect::Reply((), Err(error)) if *error == not_serving);
     let clocks = ClockOffsets::new(Duration::from_millis(LIMIT_MS));
     *coordinator.clocks_mut() = Arc::new(Some(clocks));
-    assert!(matches!(ask(&mut coordinator), Effect::Execute(_)), "nobody else is there");
+    std::assert_matches!(ask(&mut coordinator), Effect::Execute(_), "nobody else is there");
 }
 
 #[test]
@@ -139,6 +139,6 @@ fn clock_skew_does_not_affect_reads_or_sibling_buckets() {
         answers(ConflictRule::Siblings, delete()),
     ];
     for effects in taken {
-        assert!(matches!(effects[0], Effect::Execute(_)), "{effects:?}");
+        std::assert_matches!(effects[0], Effect::Execute(_), "{effects:?}");
     }
 }

@@ -177,9 +177,7 @@ fn a_zone_without_enough_owners_up_is_refused_with_its_numbers() {
     let each = with(put(), QuorumKind::Each);
     coordinator.start(each, NOW, WallTime(1), &mut effects);
     let expected = RequestError::OwnersDown { required: 1, up: 0, owners: 1 };
-    assert!(
-        matches!(&effects[..], [Effect::Reply((), Err(error))] if *error == expected),
-        "no fallback counts for it: {effects:?}"
-    );
+    std::assert_matches!(&effects[..], [Effect::Reply((), Err(error))] if *error == expected,
+        "no fallback counts for it: {effects:?}");
     start(&mut coordinator, with(put(), QuorumKind::Local));
 }

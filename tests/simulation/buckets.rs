@@ -82,7 +82,7 @@ fn a_partitioned_node_does_not_report_a_new_bucket_as_unknown() {
             let carts = away.unrecorded().bucket("carts");
             let refusal = carts.get("cart").send().await.err();
             let refusal = refusal.as_ref().and_then(Error::refusal);
-            assert!(matches!(refusal, Some(RequestError::OwnersDown { .. })), "{refusal:?}");
+            std::assert_matches!(refusal, Some(RequestError::OwnersDown { .. }));
             cluster.until(secs(30)).await;
             assert!(carts.get("cart").send().await?.is_absent());
             Ok(())
@@ -105,11 +105,11 @@ fn a_partitioned_node_waits_once_for_a_majority_and_not_for_a_malformed_bucket()
             cluster.until(millis(10_010)).await;
             let name_in_use = client.create_bucket(carts(1)).await.err();
             let refusal = name_in_use.as_ref().and_then(Error::refusal);
-            assert!(matches!(refusal, Some(RequestError::LayoutRefused { .. })), "{name_in_use:?}");
+            std::assert_matches!(refusal, Some(RequestError::LayoutRefused { .. }), "{name_in_use:?}");
             assert!(cluster.now() < millis(11_500), "refused at {:?}", cluster.now());
             let malformed = client.create_bucket(Bucket { name: "no good".to_owned(), ..carts(2) }).await.err();
             let refusal = malformed.as_ref().and_then(Error::refusal);
-            assert!(matches!(refusal, Some(RequestError::BadBucket { .. })), "{malformed:?}");
+            std::assert_matches!(refusal, Some(RequestError::BadBucket { .. }), "{malformed:?}");
             Ok(())
         })
         .at(secs(10), Fault::Hold(away.clone()))

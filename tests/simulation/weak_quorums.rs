@@ -37,7 +37,7 @@ fn a_read_with_r_1_may_miss_an_acknowledged_write() {
         .run();
     report.assert_clean();
     let (_, reads) = of_alice(&report);
-    assert!(matches!(reads[..], [Read { strict: false, .. }]), "{reads:?}");
+    std::assert_matches!(reads[..], [Read { strict: false, .. }], "{reads:?}");
     let shown = reads[0].ended.clone().and_then(|ended| ended.with);
     assert_eq!(shown, Some(Vec::new()), "it was to miss something");
 }
@@ -53,7 +53,7 @@ fn a_put_with_w_1_may_be_lost() {
         .run();
     report.assert_clean();
     let (writes, _) = of_alice(&report);
-    assert!(matches!(writes[..], [Write { strict: false, .. }]), "{writes:?}");
+    std::assert_matches!(writes[..], [Write { strict: false, .. }], "{writes:?}");
     assert_eq!(writes[0].outcome(), Outcome::Acknowledged);
     let last = &report.history.last[&writes[0].key];
     assert!(last.is_empty(), "it was to be lost: {last:?}");
@@ -72,7 +72,7 @@ fn a_delete_with_w_1_may_be_undone() {
         .run();
     report.assert_clean();
     let (writes, _) = of_alice(&report);
-    assert!(matches!(writes[..], [Write { strict: true, .. }, Write { strict: false, .. }]), "{writes:?}");
+    std::assert_matches!(writes[..], [Write { strict: true, .. }, Write { strict: false, .. }], "{writes:?}");
     assert_eq!(writes[1].outcome(), Outcome::Acknowledged);
     assert_eq!(report.history.last[&writes[0].key].len(), 1, "it was to be undone");
 }

@@ -272,7 +272,7 @@ fn another_node_does_not_open_the_store() {
 fn an_injected_open_failure_happens_once() {
     let store = MemoryStore::new(MemoryMode::Immediate);
     store.fail_next(StoreOperation::Open);
-    assert!(matches!(store.open(identity(1)), Err(MemoryOpenError::Failed(_))));
+    std::assert_matches!(store.open(identity(1)), Err(MemoryOpenError::Failed(_)));
     assert_eq!(store.open(identity(2)), Ok(identity(2)));
 }
 

@@ -252,7 +252,7 @@ mod tests {
         for len in 0..whole.len() {
             let mut prefix = BytesMut::from(&whole[..len]);
             let parsed = Frame::parse(&mut prefix, 100);
-            assert!(matches!(parsed, Ok(Parsed::Incomplete { .. })), "{len}");
+            std::assert_matches!(parsed, Ok(Parsed::Incomplete { .. }), "{len}");
             assert_eq!(prefix.len(), len, "an incomplete frame stays in the buffer");
         }
     }

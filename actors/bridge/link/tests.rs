@@ -78,7 +78,7 @@ fn silent_extensions_use_no_credits_of_node_requests() {
 #[test]
 fn callers_get_an_error_when_the_connection_ends() {
     let link = link();
-    assert!(matches!(ask(&link), Err(CallError::Unreachable { .. })));
+    std::assert_matches!(ask(&link), Err(CallError::Unreachable { .. }));
     connect(&link);
     let mut reply = ask(&link).unwrap();
     assert!(reply.try_recv().is_err_and(|error| error == oneshot::error::TryRecvError::Empty));

@@ -103,7 +103,7 @@ fn after_a_failed_write_every_request_fails() {
     world.memory.fail_next(StoreOperation::Sync);
     let written = world.tally.write(put("key", "value"), Durability::Synced);
     let error = world.done(written).unwrap_err();
-    assert!(matches!(error, ExtensionStoreError::Failed(_)), "{error}");
+    std::assert_matches!(error, ExtensionStoreError::Failed(_), "{error}");
     assert!(world.done(world.tally.get("key")).is_err());
 }
 

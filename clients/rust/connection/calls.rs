@@ -203,7 +203,7 @@ mod tests {
         calls.answer(answer_to(first.call));
         assert!(second.answer.try_recv().is_err());
         calls.answer(answer_to(second.call));
-        assert!(matches!(second.answer.try_recv(), Ok(Ok(_))));
+        std::assert_matches!(second.answer.try_recv(), Ok(Ok(_)));
     }
 
     #[test]
@@ -252,7 +252,7 @@ mod tests {
         let mut entered = enter(&mut calls, now, 10);
         let cause = Arc::new(ConnectionError::Closed { unread: 0 });
         calls.end(&cause);
-        assert!(matches!(entered.answer.try_recv(), Ok(Err(Lost::Broken(_)))));
+        std::assert_matches!(entered.answer.try_recv(), Ok(Err(Lost::Broken(_))));
         assert!(calls.enter(Kind(16), Flags::REQUEST, Bytes::new(), now, now).is_err());
     }
 }

@@ -110,7 +110,7 @@ async fn a_malformed_body_fails_one_call_and_the_connection_stays_open() {
         (malformed, bucket.get("second").await)
     };
     let ((malformed, second), ()) = join(reads, script).await;
-    assert!(matches!(cause(malformed, &node), BadAnswer::Body(_)));
+    std::assert_matches!(cause(malformed, &node), BadAnswer::Body(_));
     assert!(second.is_ok());
 }
 
@@ -143,7 +143,7 @@ async fn an_error_without_a_call_id_ends_the_connection() {
         assert!(session.next_or_end().await.is_none(), "the client closes");
     };
     let (object, ()) = join(client.bucket("default").get("key").send(), script).await;
-    assert!(matches!(object.unwrap_err().refusal(), Some(RequestError::BadFrame { .. })));
+    std::assert_matches!(object.unwrap_err().refusal(), Some(RequestError::BadFrame { .. }));
 }
 
 #[tokio::test]
@@ -162,12 +162,12 @@ async fn a_request_over_the_nodes_limit_is_not_sent() {
     let ((too_long, read), ()) = join(requests, script).await;
     let error = too_long.unwrap_err();
     assert!(!error.outcome_is_unknown());
-    assert!(matches!(error, Error::RequestTooLong { len, limit: 1_000 } if len > 1_000));
+    std::assert_matches!(error, Error::RequestTooLong { len, limit: 1_000 } if len > 1_000);
     assert!(read.is_ok(), "the connection still works");
 }
 
 #[tokio::test]
 async fn no_endpoints_are_an_error() {
     let built = Client::builder().build().await;
-    assert!(matches!(built, Err(Error::NoEndpoints)));
+    std::assert_matches!(built, Err(Error::NoEndpoints));
 }

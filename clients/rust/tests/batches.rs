@@ -29,7 +29,7 @@ async fn each_item_has_its_own_outcome_in_order() {
     let (outcomes, ()) = join(read, script).await;
     let [a, b, c] = &outcomes[..] else { panic!("{outcomes:?}") };
     assert_eq!(a.as_ref().unwrap().value().unwrap().unwrap(), "A");
-    assert!(matches!(b, Err(Error::Refused { refusal: found, .. }) if *found == refusal));
+    std::assert_matches!(b, Err(Error::Refused { refusal: found, .. }) if *found == refusal);
     assert_eq!(c.as_ref().unwrap().value().unwrap().unwrap(), "C");
 }
 
@@ -87,7 +87,7 @@ async fn an_item_refused_after_a_lost_frame_has_an_unknown_outcome() {
     let refused = outcomes[1].as_ref().unwrap_err();
     assert!(refused.outcome_is_unknown(), "{refused:?}");
     let causes: Vec<&AttemptError> = refused.attempts().iter().map(|attempt| &attempt.cause).collect();
-    assert!(matches!(causes[..], [AttemptError::Connection(_), AttemptError::Refused(_)]));
+    std::assert_matches!(causes[..], [AttemptError::Connection(_), AttemptError::Refused(_)]);
 }
 
 #[tokio::test]

@@ -30,7 +30,7 @@ async fn a_late_reply_to_a_timed_out_call_is_dropped() {
     let (client, mut session) = node.connect(node.builder()).await;
     let bucket = client.bucket("default");
     let late = bucket.get("late").timeout(SHORT).await;
-    assert!(matches!(late, Err(Error::TimedOut { .. })));
+    std::assert_matches!(late, Err(Error::TimedOut { .. }));
     let script = async {
         let late = session.next().await;
         let next = session.next().await;
@@ -51,7 +51,7 @@ async fn a_shorter_deadline_is_met_while_a_longer_one_is_pending() {
     tokio::select! {
         biased;
         _ = long => panic!("there is no reply"),
-        short = short => assert!(matches!(short, Err(Error::TimedOut { .. }))),
+        short = short => std::assert_matches!(short, Err(Error::TimedOut { .. })),
     }
 }
 
@@ -95,7 +95,7 @@ async fn a_handshake_without_a_reply_times_out() {
     let [Attempt { cause: AttemptError::Connection(cause), .. }] = error.attempts() else {
         panic!("{error:?}");
     };
-    assert!(matches!(**cause, ConnectionError::NotWelcomed { after: SHORT }));
+    std::assert_matches!(**cause, ConnectionError::NotWelcomed { after: SHORT });
 }
 
 #[tokio::test]
@@ -132,7 +132,7 @@ async fn the_last_attempt_has_all_the_remaining_time() {
     };
     let (object, _open) = join(read, script).await;
     let error = object.unwrap_err();
-    assert!(matches!(error, Error::TimedOut { .. }), "{error}");
+    std::assert_matches!(error, Error::TimedOut { .. }, "{error}");
     assert_eq!(error.attempts().len(), 2, "{error}");
     assert!(began.elapsed() >= timeout);
 }

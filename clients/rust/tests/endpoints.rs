@@ -77,7 +77,7 @@ async fn the_error_without_a_reachable_endpoint_names_all_endpoints() {
     let endpoints = vec![nowhere().await, nowhere().await];
     let built = Client::builder().endpoints(&endpoints).build().await;
     let error = built.unwrap_err();
-    assert!(matches!(error, Error::Unreachable { .. }), "{error}");
+    std::assert_matches!(error, Error::Unreachable { .. }, "{error}");
     let tried = error.attempts().iter().map(|attempt| attempt.endpoint.to_string());
     assert_eq!(tried.collect::<Vec<_>>(), endpoints);
     assert!(!error.outcome_is_unknown());

@@ -90,7 +90,7 @@ async fn reads_fail_after_an_error_until_the_mirror_has_caught_up() {
     feed.refuse(RequestError::NoFeed { name: "prices".to_owned() }).await;
     feed.answer(vec![put("c")], false).await;
     let error = mirror.get("a").unwrap_err();
-    assert!(matches!(error.refusal(), Some(RequestError::NoFeed { .. })), "{error}");
+    std::assert_matches!(error.refusal(), Some(RequestError::NoFeed { .. }), "{error}");
     feed.answer(Vec::new(), true).await;
     assert_eq!(keys(&mirror), ["a", "b", "c"]);
 }
@@ -105,7 +105,7 @@ async fn reads_fail_after_three_stale_reloads_in_a_row() {
             feed.answer(vec![put("a")], false).await;
         }
         let error = mirror.get("a").unwrap_err();
-        assert!(matches!(error.refusal(), Some(RequestError::StaleCursor { .. })), "{error}");
+        std::assert_matches!(error.refusal(), Some(RequestError::StaleCursor { .. }), "{error}");
         feed.answer(vec![put("b")], true).await;
     }
 }

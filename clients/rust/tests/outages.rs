@@ -108,7 +108,7 @@ fn requests_prefer_the_healthy_endpoint_and_fail_fast_when_all_are_down() {
         failed_read(&bucket).await;
         let (error, took) = failed_read(&bucket).await;
         assert!(took < Duration::from_millis(500), "{took:?}");
-        assert!(matches!(error, Error::Unreachable { .. }), "{error}");
+        std::assert_matches!(error, Error::Unreachable { .. }, "{error}");
         let tried: Vec<&str> = error.attempts().iter().map(|attempt| &*attempt.endpoint).collect();
         assert_eq!(tried, endpoints, "{error}");
         Ok(())

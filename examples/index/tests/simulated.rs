@@ -56,7 +56,7 @@ fn a_consumer_without_its_bucket_shows_as_stalled() {
     let operator = async |cluster: Cluster| {
         cluster.until(secs(35)).await;
         let state = cluster.client().await.unrecorded().status().await?.extensions.remove(0).state;
-        assert!(matches!(&state, ExtensionState::Stalled { cause, .. } if cause.contains("users")), "{state:?}");
+        std::assert_matches!(&state, ExtensionState::Stalled { cause, .. } if cause.contains("users"));
         Ok(())
     };
     Simulation::from_seed(3).extension(index::extension(), "").client("operator", operator).run().assert_clean();

@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(placed("del", 2, Batch), Placement::ByKey);
         assert_eq!(placed("rename", 2, Batch), Placement::Transaction);
         assert_eq!(placed("del", 101, Strict), Placement::ByKey);
-        assert!(matches!(placed("mset", 202, Strict), Placement::Refused(_)));
+        std::assert_matches!(placed("mset", 202, Strict), Placement::Refused(_));
         assert_eq!(placed("mget", 100, Strict), Placement::Transaction);
         assert_eq!(placed("mget", 101, Strict), Placement::ByKey);
     }

@@ -158,7 +158,7 @@ fn a_new_bucket_follows_the_keyspace_of_its_n_unless_it_asks_for_its_own() {
     let local = Bucket { r: QuorumKind::Local, w: QuorumKind::Local, ..bucket("local", 3, 2, 2) };
     assert!(created(&grown, local).is_ok());
     let numeric = Bucket { keyspace: Some(Keyspace(3)), ..bucket("numeric", 5, 2, 4) };
-    assert!(matches!(created(&grown, numeric), Err(RequestError::BadBucket { .. })));
+    std::assert_matches!(created(&grown, numeric), Err(RequestError::BadBucket { .. }));
 }
 
 #[test]
@@ -203,8 +203,8 @@ fn a_forced_commit_leaves_a_replication_staged() {
 fn a_bucket_names_only_a_keyspace_that_exists_or_fits_its_n() {
     let named = |n, number| created(&ring(15), Bucket { keyspace: Some(Keyspace(number)), ..bucket("named", n, 1, n) });
     assert!(named(3, 19).is_ok());
-    assert!(matches!(named(3, 15), Err(RequestError::BadBucket { .. })));
-    assert!(matches!(named(15, 255), Err(RequestError::BadBucket { .. })));
+    std::assert_matches!(named(3, 15), Err(RequestError::BadBucket { .. }));
+    std::assert_matches!(named(15, 255), Err(RequestError::BadBucket { .. }));
 }
 
 #[test]

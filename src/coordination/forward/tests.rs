@@ -108,7 +108,7 @@ fn a_read_forwarded_to_a_frozen_owner_is_hedged_to_the_next() {
         let answer = Ok(ClientReply::Encoded(Bytes::from_static(b"answer")));
         coordinator.on_forwarded(owner, id, answer, later, &mut effects);
     }
-    assert!(matches!(effects[..], [Effect::Reply((), Ok(_))]));
+    std::assert_matches!(effects[..], [Effect::Reply((), Ok(_))]);
     assert_eq!(coordinator.operations(), 0);
 }
 
@@ -152,15 +152,13 @@ fn a_write_moves_away_from_a_sick_owner_whose_reply_counts_only_if_the_next_owne
         Arc::make_mut(coordinator.ranking_mut()).ranks.insert(first, Rank::Sick);
         let later = NOW.after(Duration::from_millis(60));
         coordinator.sweep(later, &mut effects);
-        assert!(matches!(&effects[..], [Effect::Forward(_, item)] if item.repeated), "{effects:?}");
+        std::assert_matches!(&effects[..], [Effect::Forward(_, item)] if item.repeated, "{effects:?}");
         let (second, _) = asked(&mut effects);
         coordinator.on_forwarded(first, id, done("first"), later, &mut effects);
         assert!(effects.is_empty(), "{effects:?}");
         coordinator.on_forwarded(second, id, second_reply, later, &mut effects);
-        assert!(
-            matches!(&effects[..], [Effect::Reply((), Ok(ClientReply::Encoded(by)))] if by == wanted),
-            "{effects:?}"
-        );
+        std::assert_matches!(&effects[..], [Effect::Reply((), Ok(ClientReply::Encoded(by)))] if by == wanted,
+            "{effects:?}");
         assert_eq!(coordinator.operations(), 0);
     }
 }

@@ -190,7 +190,7 @@ fn counter_increments_of_a_lost_node_are_not_merged_once_folded_into_a_base() {
         restarted.add(0);
         cluster = restarted;
         let missing = unobserved(&lost.record, &cluster.context(), NOW);
-        assert!(matches!(missing, Ok(Some((1, _))) | Err(FoldedSince { total: 1001 })), "{missing:?}");
+        std::assert_matches!(missing, Ok(Some((1, _))) | Err(FoldedSince { total: 1001 }));
     }
     assert!(unobserved(&lost.record, &cluster.context(), NOW).is_err());
 }
@@ -199,7 +199,7 @@ fn counter_increments_of_a_lost_node_are_not_merged_once_folded_into_a_base() {
 fn a_counter_overflow_is_refused_and_changes_nothing() {
     let mut replica = Replica::new(1);
     replica.add(i64::MAX);
-    assert!(matches!(replica.add_at(1, NOW, 0), Err(RequestError::CounterOverflow { .. })));
+    std::assert_matches!(replica.add_at(1, NOW, 0), Err(RequestError::CounterOverflow { .. }));
     assert_eq!(replica.total(), Some(i64::MAX.into()));
 }
 

@@ -275,7 +275,7 @@ fn a_field_changes_its_type_only_after_a_removal() {
     let mut a = Replica::new(1);
     a.change(set("milk", "some"));
     let refused = a.attempt(&Attempt { changes: add("milk", 1), ..Attempt::default() });
-    assert!(matches!(refused, Err(RequestError::WrongType { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(RequestError::WrongType { .. }));
     a.attempt(&Attempt { removed: a.context("milk"), changes: add("milk", 1), ..Attempt::default() }).unwrap();
     assert_eq!(a.shown(), ["milk=1"]);
 }
@@ -297,7 +297,7 @@ fn a_delayed_attempt_does_not_replace_a_later_value_unless_its_client_still_wait
     let mut a = Replica::new(1);
     a.attempt(&Attempt { changes: set("note", "later"), issued: at(20), ..Attempt::default() }).unwrap();
     let delayed = Attempt { changes: set("note", "slow"), issued: at(10), ..Attempt::default() };
-    assert!(matches!(a.attempt(&delayed), Err(RequestError::Outranked { .. })));
+    std::assert_matches!(a.attempt(&delayed), Err(RequestError::Outranked { .. }));
     let issued = delayed.issued.map(|issued| Issued { is_final: true, ..issued });
     a.attempt(&Attempt { issued, repeated: true, ..delayed }).unwrap();
     assert_eq!(a.shown(), ["note=slow"]);
@@ -336,7 +336,7 @@ fn a_full_map_refuses_only_new_fields_and_counts_those_of_the_read() {
     b.change(add("eggs", 1));
     let limited = |changes| Attempt { changes, found: b.record.clone(), fields_max: Some(2), ..Attempt::default() };
     let refused = a.attempt(&limited(add("tea", 1)));
-    assert!(matches!(refused, Err(RequestError::SetFull { elements: 3, elements_max: 2, .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(RequestError::SetFull { elements: 3, elements_max: 2, .. }));
     a.attempt(&limited(add("eggs", 1))).unwrap();
     a.attempt(&Attempt { removed: a.context("milk"), ..limited(add("tea", 1)) }).unwrap();
 }

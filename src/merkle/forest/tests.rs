@@ -125,5 +125,5 @@ fn a_merkle_leaf_is_deleted_with_its_last_record() {
     let (leaf, _) = written(&mut forest).remove(0);
     forest.replace(&key(7), Replaced::Record(header(7)), None);
     forest.write(&mut batch);
-    assert!(matches!(batch.entries(), [BatchEntry { key, value: None, .. }] if *key == leaf));
+    std::assert_matches!(batch.entries(), [BatchEntry { key, value: None, .. }] if *key == leaf);
 }

@@ -127,7 +127,7 @@ fn a_page_that_runs_out_of_time_behind_tombstones_is_progress_or_an_error_that_n
             assert_eq!(progress.next, "p/m001");
         } else {
             let error = page.is_out_of_time(Duration::from_secs(7), wait).unwrap_err();
-            assert!(matches!(error, RequestError::Other { message, .. } if message.contains("passed 2 deleted")));
+            std::assert_matches!(error, RequestError::Other { message, .. } if message.contains("passed 2 deleted"));
         }
     }
 }

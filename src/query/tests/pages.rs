@@ -198,7 +198,7 @@ fn a_cursor_outside_of_the_range_and_a_partition_key_with_a_separator_are_refuse
         assert_eq!(QueryPage::begin(&owners.ring, query, 1).unwrap_err(), RequestError::from(CursorError::Damaged));
     }
     let refused = QueryPage::begin(&owners.ring, Query { partition_key: "p/b".into(), ..query(1) }, 1);
-    assert!(matches!(refused, Err(RequestError::BadPartitionKey { .. })));
+    std::assert_matches!(refused, Err(RequestError::BadPartitionKey { .. }));
 }
 
 fn scan(limit: u32) -> Scan {

@@ -43,7 +43,7 @@ fn a_round_ends_with_the_reply_that_completes_its_quorum() {
         round.requests(&avoiding(3), true);
         assert!(owners.decide(&mut round).is_none());
         round.answered(NodeId(2), reply);
-        assert!(matches!(owners.decide(&mut round), Some(Ok(_))));
+        std::assert_matches!(owners.decide(&mut round), Some(Ok(_)));
     }
 }
 
@@ -57,7 +57,7 @@ fn a_round_replaces_a_disconnected_owner_and_fails_without_a_quorum() {
         round.stop_awaiting();
         assert!(owners.decide(&mut round).is_none());
         round.disconnected(NodeId(3));
-        assert!(matches!(owners.decide(&mut round), Some(Err(RequestError::NotServing { .. }))));
+        std::assert_matches!(owners.decide(&mut round), Some(Err(RequestError::NotServing { .. })));
     }
 }
 
@@ -116,6 +116,6 @@ fn a_key_needs_a_get_if_no_owner_has_a_record_that_counts() {
             reply.entries[0].state = None;
             round.answered(owner, reply);
         }
-        assert!(matches!(owners.decide(&mut round).unwrap().unwrap().keys[..], [(_, Reading::NeedsGet)]));
+        std::assert_matches!(owners.decide(&mut round).unwrap().unwrap().keys[..], [(_, Reading::NeedsGet)]);
     }
 }

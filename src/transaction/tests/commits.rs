@@ -68,7 +68,7 @@ fn two_transfers_with_their_keys_in_opposite_orders_both_commit_without_a_resolv
             second.send(&mut registers, 4 * STEPS);
             first.send(&mut registers, 4 * STEPS);
         }
-        assert!(matches!((&first.reply, &second.reply), (Some(Ok(_)), Some(Ok(_)))), "{cut:?}");
+        std::assert_matches!((&first.reply, &second.reply), (Some(Ok(_)), Some(Ok(_))), "{cut:?}");
         assert_eq!(balances(&mut registers), [65, 35], "{cut:?}");
     }
 }

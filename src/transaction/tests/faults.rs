@@ -136,7 +136,7 @@ fn a_begin_or_a_prepare_without_a_reply_aborts_the_transaction_and_leaves_nothin
             }
             task.take_reply(Err(no_reply()));
             let reply = task.finish(&mut registers);
-            assert!(matches!(reply, Err(RequestError::TransactionAborted { .. })), "{cut:?}: {reply:?}");
+            std::assert_matches!(reply, Err(RequestError::TransactionAborted { .. }), "{cut:?}: {reply:?}");
             assert_eq!(balances(&mut registers), BEFORE, "{cut:?}");
             assert_eq!(transaction_record(&mut registers, 1), None, "{cut:?}");
         }

@@ -41,7 +41,7 @@ fn release(registers: &mut Registers, locks: &KeyLocks) {
 fn keys_are_locked_in_the_order_in_which_transactions_wait_for_them() {
     let (mut registers, mut locks) = (bank(), locks_for(1));
     for name in ["x", "y"] {
-        assert!(matches!(&locks.steps()[..], [(key, Step::Reserve(_))] if *key == account(name)));
+        std::assert_matches!(&locks.steps()[..], [(key, Step::Reserve(_))] if *key == account(name));
         advance(&mut registers, &mut locks);
     }
 }

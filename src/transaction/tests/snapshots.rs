@@ -115,5 +115,5 @@ fn a_snapshot_whose_values_are_too_large_together_is_refused() {
     let mut large = round();
     large[0].values[0].value = vec![0_u8; TRANSACTION_BYTES_MAX].into();
     let compared = SnapshotRead::new(SPAN_MAX).compare(large, Moment::default(), Moment::default());
-    assert!(matches!(compared, Err(RequestError::AnswerTooLarge { .. })));
+    std::assert_matches!(compared, Err(RequestError::AnswerTooLarge { .. }));
 }

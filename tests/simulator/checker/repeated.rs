@@ -116,7 +116,7 @@ mod tests {
         history.writes[1].request = RequestId::new(2);
         history.writes[0].ended = history.writes[1].ended;
         history.writes[0].ended.as_mut().unwrap().at = Duration::from_secs(1);
-        assert!(matches!(check(&history)[0], Violation::Invented { .. }));
+        std::assert_matches!(check(&history)[0], Violation::Invented { .. });
     }
 
     #[test]

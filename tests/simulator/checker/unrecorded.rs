@@ -111,16 +111,16 @@ mod tests {
     #[test]
     fn a_value_may_be_missing_only_once_an_extension_may_have_deleted_it() {
         let early = found(vec![read(6, &[], &[])], &["milk"]);
-        assert!(matches!(early[0], Violation::Missed { .. }), "{early:?}");
+        std::assert_matches!(early[0], Violation::Missed { .. }, "{early:?}");
         let lost = found(vec![read(6, &[], &["milk"])], &[]);
-        assert!(matches!(lost[..], [Violation::Lost { .. }]), "{lost:?}");
+        std::assert_matches!(lost[..], [Violation::Lost { .. }], "{lost:?}");
         assert_eq!(found(vec![read(7, &["milk"], &[])], &[]), []);
     }
 
     #[test]
     fn a_value_deleted_by_an_extension_must_not_be_resurrected() {
         let back = found(vec![read(7, &[], &[]), read(8, &[], &["milk"])], &["milk"]);
-        assert!(matches!(back[..], [Violation::Reappeared { .. }]), "{back:?}");
+        std::assert_matches!(back[..], [Violation::Reappeared { .. }], "{back:?}");
     }
 
     #[test]

@@ -100,7 +100,7 @@ pub fn a_range_answers_under_its_own_ticket<S: Subject>(subject: S) {
         }
     }
     let answer = shard.wait_for_ticket(value);
-    assert!(matches!(answer, Completion::Loaded { .. }), "{answer:?}");
+    std::assert_matches!(answer, Completion::Loaded { .. });
 }
 
 /// All of a range, as far as a test goes.

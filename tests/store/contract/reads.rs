@@ -38,10 +38,10 @@ pub fn a_load_never_answers_another_key<S: Subject>(subject: S) {
 pub fn memory_never_contradicts_the_disk<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
     let peek = |key: &[u8]| subject.store().peek(Family::Objects, key).unwrap();
-    assert!(matches!(peek(b"key"), Peek::Absent | Peek::NotInMemory));
+    std::assert_matches!(peek(b"key"), Peek::Absent | Peek::NotInMemory);
     shard.put(b"key", b"value", Durability::Synced);
     shard.wait_for(1);
-    assert!(matches!(peek(b"ke"), Peek::Absent | Peek::NotInMemory));
+    std::assert_matches!(peek(b"ke"), Peek::Absent | Peek::NotInMemory);
     assert_eq!(shard.load(Family::Objects, b"key").unwrap(), "value");
     match peek(b"key") {
         Peek::Found(value) => assert_eq!(value, "value"),

@@ -217,7 +217,7 @@ fn a_member_over_a_limit_leaves_no_write_and_the_others_commit() {
     let mut driver =
         Driver::new(vec![member(1, &["incr a", "append b too-long-a-value"]), member(2, &["incr a", "incr b"])]);
     let endings = driver.run();
-    assert!(matches!(&endings[&1], Ending::NotCommitted(NotCommitted::Failed(failure)) if failure.is_over_a_limit()));
+    std::assert_matches!(&endings[&1], Ending::NotCommitted(NotCommitted::Failed(failure)) if failure.is_over_a_limit());
     assert_eq!(replies(&endings[&2]), [Reply::Integer(1), Reply::Integer(1)]);
 }
 

@@ -288,7 +288,7 @@ impl Proposer {
         };
         ballot.round = ballot.round.max(voters.first_round());
         let mut proposal = Proposal::begin(ballot.proposer, ballot.round, voters, own);
-        assert!(matches!(proposal.step(), ProposalStep::Send(Request::Prepare(_), _)));
+        std::assert_matches!(proposal.step(), ProposalStep::Send(Request::Prepare(_), _));
         Self { own, next, ballot, retries, proposal, is_preparing: true }
     }
 

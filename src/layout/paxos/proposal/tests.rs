@@ -134,14 +134,14 @@ fn a_voter_with_a_pending_reply_counts_as_available() {
     let prepare = Request::Prepare(proposal.ballot());
     proposal.on_silence(NodeId(2), &prepare);
     proposal.on_silence(NodeId(3), &prepare);
-    assert!(matches!(proposal.step(), ProposalStep::Missing(missing) if missing.available == 1));
+    std::assert_matches!(proposal.step(), ProposalStep::Missing(missing) if missing.available == 1);
 }
 
 #[test]
 fn without_voters_nothing_is_chosen() {
     let mut proposal = Proposal::begin(OWN, 1, Voters::default(), 'a');
-    assert!(matches!(proposal.step(), ProposalStep::Send(_, voters) if voters.is_empty()));
-    assert!(matches!(proposal.step(), ProposalStep::Missing(_)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(_, voters) if voters.is_empty());
+    std::assert_matches!(proposal.step(), ProposalStep::Missing(_));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn the_refusal_of_a_duplicate_does_not_undo_a_promise() {
     proposal.on_promise(NodeId(1), promise(None));
     proposal.on_promise(NodeId(1), preempted(ballot(2, 1)));
     proposal.on_promise(NodeId(2), promise(None));
-    assert!(matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _));
 }
 
 #[test]
@@ -195,9 +195,7 @@ fn a_minority_is_advised_to_commit_without_the_lost_members() {
     let request = Request::Prepare(proposal.ballot());
     proposal.on_silence(NodeId(2), &request);
     proposal.on_silence(NodeId(3), &request);
-    assert!(
-        matches!(proposal.step(), ProposalStep::Missing(missing) if missing.advice(|_| true).contains("--without`"))
-    );
+    std::assert_matches!(proposal.step(), ProposalStep::Missing(missing) if missing.advice(|_| true).contains("--without`"));
 }
 
 fn forgetful() -> Result<Promise<char>, Refused> {
@@ -219,15 +217,15 @@ fn paxos_needs_a_unanimous_round_once_a_majority_may_have_lost_its_votes() {
         let accepted = Vec::new();
         Ok(Promise { ballot, accepted })
     };
-    assert!(matches!(proposal.step(), ProposalStep::Send(..)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(..));
     proposal.on_promise(NodeId(1), promise());
     proposal.on_promise(NodeId(2), promise());
     assert_eq!(proposal.step(), ProposalStep::Wait, "3 may know of a value");
     let mut without = proposal.clone();
     without.on_silence(NodeId(3), &Request::Prepare(ballot));
-    assert!(matches!(without.step(), ProposalStep::Missing(missing) if missing.required == 3));
+    std::assert_matches!(without.step(), ProposalStep::Missing(missing) if missing.required == 3);
     proposal.on_promise(NodeId(3), promise());
-    assert!(matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _));
 }
 
 #[test]
@@ -239,13 +237,13 @@ fn a_force_removed_voter_does_not_block_a_surviving_majority() {
         Proposal::begin(OWN, round, voters, 'a')
     };
     let mut proposal = begin(&[3], 1);
-    assert!(matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId));
     proposal.on_promise(NodeId(2), forgetful());
     assert_eq!(proposal.step(), ProposalStep::Preempted { round });
     let mut proposal = begin(&[3], round);
-    assert!(matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId)));
+    std::assert_matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId));
     assert_eq!(proposal.step(), ProposalStep::Wait);
     let mut proposal = begin(&[2, 3], round);
-    assert!(matches!(proposal.step(), ProposalStep::Send(..)));
-    assert!(matches!(proposal.step(), ProposalStep::Missing(_)), "one of three");
+    std::assert_matches!(proposal.step(), ProposalStep::Send(..));
+    std::assert_matches!(proposal.step(), ProposalStep::Missing(_), "one of three");
 }

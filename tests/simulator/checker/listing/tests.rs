@@ -225,9 +225,9 @@ fn listed_keys_must_be_in_order_and_unique() {
         check(&history)
     };
     let turned = found(&[&second, &first]);
-    assert!(matches!(turned[..], [Violation::ListedOutOfOrder { .. }]));
+    std::assert_matches!(turned[..], [Violation::ListedOutOfOrder { .. }]);
     let twice = found(&[&first, &first, &second]);
-    assert!(matches!(twice[..], [Violation::ListedTwice { .. }]));
+    std::assert_matches!(twice[..], [Violation::ListedTwice { .. }]);
 }
 
 #[test]

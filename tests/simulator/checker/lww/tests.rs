@@ -80,8 +80,8 @@ fn the_greater_stamp_wins_however_late_the_lower_one_comes() {
     assert_eq!(check(&history), []);
     read(&mut history, 4, &["behind"], 20);
     let violations = check(&history);
-    assert!(matches!(&violations[0], Violation::StaleRead { value, own: false, .. } if value == "behind"));
-    assert!(matches!(&violations[1], Violation::Lost { value, .. } if value == "ahead"));
+    std::assert_matches!(&violations[0], Violation::StaleRead { value, own: false, .. } if value == "behind");
+    std::assert_matches!(&violations[1], Violation::Lost { value, .. } if value == "ahead");
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn an_lww_delete_is_ordered_by_its_stamp_like_a_value() {
     read(&mut history, 3, &[], 60);
     assert_eq!(check(&history), []);
     read(&mut history, 4, &["milk"], 50);
-    assert!(matches!(check(&history)[0], Violation::StaleRead { .. }));
+    std::assert_matches!(check(&history)[0], Violation::StaleRead { .. });
 }
 
 #[test]
@@ -116,9 +116,9 @@ fn an_lww_read_with_two_values_or_a_wrong_stamp_is_a_violation() {
     read(&mut history, 4, &["bread"], 51);
     read(&mut history, 5, &["eggs"], 51);
     let violations = check(&history);
-    assert!(matches!(violations[0], Violation::TwoValues { .. }));
-    assert!(matches!(violations[1], Violation::WrongStamp { .. }));
-    assert!(matches!(violations[2], Violation::Invented { .. }));
+    std::assert_matches!(violations[0], Violation::TwoValues { .. });
+    std::assert_matches!(violations[1], Violation::WrongStamp { .. });
+    std::assert_matches!(violations[2], Violation::Invented { .. });
     assert_eq!(violations.len(), 3, "{violations:?}");
 }
 
@@ -129,7 +129,7 @@ fn reads_must_be_monotonic_even_for_an_unacknowledged_write() {
     write(&mut history, 2, Some("unknown"), 60, 0);
     read(&mut history, 3, &["unknown"], 60);
     read(&mut history, 4, &["milk"], 50);
-    assert!(matches!(check(&history)[0], Violation::StaleRead { .. }));
+    std::assert_matches!(check(&history)[0], Violation::StaleRead { .. });
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_write_must_have_a_later_stamp_than_its_context() {
     write(&mut history, 2, Some("eggs"), 50, 2);
     history.writes[1].handed = Stamp(50);
     read(&mut history, 3, &["eggs"], 50);
-    assert!(matches!(check(&history)[..], [Violation::StampBehind { .. }]));
+    std::assert_matches!(check(&history)[..], [Violation::StampBehind { .. }]);
 }
 
 /// Else it would take what its writer has not seen.
@@ -164,7 +164,7 @@ fn of_equal_stamps_a_delete_wins_whatever_the_dots() {
     read(&mut history, 3, &[], 50);
     assert_eq!(check(&history), []);
     read(&mut history, 4, &["milk"], 50);
-    assert!(matches!(check(&history)[0], Violation::StaleRead { own: false, .. }));
+    std::assert_matches!(check(&history)[0], Violation::StaleRead { own: false, .. });
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn an_r1_read_must_not_return_a_value_older_than_the_delete_in_its_context() {
     history.reads[0].context_in = history.writes[1].context_out;
     history.reads[0].handed = Stamp(50);
     let violations = check(&history);
-    assert!(matches!(violations[..], [Violation::StaleRead { own: true, .. }]));
+    std::assert_matches!(violations[..], [Violation::StaleRead { own: true, .. }]);
 }
 
 /// It promises as much as any other: only the stamp is not in its answer.
@@ -191,7 +191,7 @@ fn a_write_acknowledged_by_a_deduplicated_retry_must_not_be_lost() {
     history.version(dot, &key(), Stamp(50), Some("milk".to_owned()));
     history.writes[0].stamp = None;
     read(&mut history, 3, &[], 0);
-    assert!(matches!(check(&history)[..], [Violation::StaleRead { .. }, Violation::Lost { .. }]));
+    std::assert_matches!(check(&history)[..], [Violation::StaleRead { .. }, Violation::Lost { .. }]);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_tombstone_may_be_purged_but_a_later_value_must_not_be_lost() {
     assert_eq!(check(&history), []);
     write(&mut history, 4, Some("eggs"), 60, 3);
     read(&mut history, 5, &[], 0);
-    assert!(matches!(check(&history)[..], [Violation::StaleRead { .. }, Violation::Lost { .. }]));
+    std::assert_matches!(check(&history)[..], [Violation::StaleRead { .. }, Violation::Lost { .. }]);
 }
 
 #[test]

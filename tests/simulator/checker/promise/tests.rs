@@ -92,7 +92,7 @@ fn a_value_must_be_readable_again_once_its_owner_has_recovered_it() {
     finds_nothing(&mut history, 5);
     finds_nothing(&mut history, 8);
     let violations = check(&history);
-    assert!(matches!(violations[..], [Violation::Missed { .. }]), "{violations:?}");
+    std::assert_matches!(violations[..], [Violation::Missed { .. }], "{violations:?}");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn an_unsynced_value_may_be_lost_if_w_owners_have_lost_it() {
         assert_eq!(check(&history).is_empty(), clean, "{owners} owners");
         // With a synced copy it may not, whoever has forgotten it.
         history.writes[0].synced = true;
-        assert!(matches!(check(&history)[..], [Violation::Lost { .. }]));
+        std::assert_matches!(check(&history)[..], [Violation::Lost { .. }]);
     }
 }
 
