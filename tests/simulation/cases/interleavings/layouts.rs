@@ -174,8 +174,8 @@ impl World {
         let is_complete = self.transfer(node, silent);
         // The new owner misses the next writes.
         let until = self.now_us + self.dice.below(1_000_000);
-        for old in 0..3 {
-            self.held_us[old][node] = until;
+        for from_old_owner in &mut self.held_us[..3] {
+            from_old_owner[node] = until;
         }
         is_complete
     }
