@@ -13,8 +13,8 @@ x-node: &node
   depends_on:
     init: { condition: service_completed_successfully }
   environment:
-    CARTWHEEL_LISTEN__REDIS: 0.0.0.0:7403
-    CARTWHEEL_LISTEN__DYNAMODB: 0.0.0.0:7404
+    CARTWHEEL_LISTEN__REDIS: "[::]:7403"
+    CARTWHEEL_LISTEN__DYNAMODB: "[::]:7404"
   # The node sizes its caches by this limit.
   mem_limit: 1g
   ulimits:

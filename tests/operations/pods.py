@@ -48,7 +48,7 @@ class Pod:
                 self.env[variable["name"]] = self.localized(variable["value"])
 
     def localized(self, text):
-        text = re.sub(r"cartwheel-(\d)-0\.cartwheel\.db\.svc", r"db-\1", text).replace("0.0.0.0", self.host)
+        text = re.sub(r"cartwheel-(\d)-0\.cartwheel\.db\.svc", r"db-\1", text).replace("[::]", self.host)
         text = text.replace("/etc/cartwheel", f"{self.root}/config").replace("/var/lib/cartwheel", f"{self.root}/data")
         return self.site.localized(text)
 

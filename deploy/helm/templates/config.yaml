@@ -32,14 +32,15 @@ data:
     {{- end }}
     node.zone = {{ .zone | default "" | quote }}
     node.data_dir = "/var/lib/cartwheel/node-{{ .id }}"
-    listen.client = "0.0.0.0:7400"
-    listen.bridge = "0.0.0.0:7401"
-    listen.http = "0.0.0.0:7402"
+    {{- /* On [::] a node accepts IPv4 too, and only IPv4 if the kernel has no IPv6. */}}
+    listen.client = "[::]:7400"
+    listen.bridge = "[::]:7401"
+    listen.http = "[::]:7402"
     {{- if $.Values.redis.enabled }}
-    listen.redis = "0.0.0.0:7403"
+    listen.redis = "[::]:7403"
     {{- end }}
     {{- if $.Values.dynamodb.enabled }}
-    listen.dynamodb = "0.0.0.0:7404"
+    listen.dynamodb = "[::]:7404"
     {{- end }}
     {{- if $.Values.storage.encrypted }}
     storage.encrypted_volume = true

@@ -8,6 +8,7 @@ spec:
   clusterIP: None
   # Nodes must find each other before they are ready, and operators must reach a cluster that is not ready.
   publishNotReadyAddresses: true
+  ipFamilyPolicy: PreferDualStack
   selector: {{- include "cartwheel.labels" . | nindent 4 }}
   ports:
     - { name: client, port: 7400 }
@@ -20,6 +21,7 @@ metadata:
   name: {{ .Release.Name }}-ready
   labels: {{- include "cartwheel.labels" . | nindent 4 }}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {{- include "cartwheel.labels" . | nindent 4 }}
   ports:
     - { name: https, port: 7402 }
