@@ -6,6 +6,7 @@ import shutil
 
 import kubernetes_validate
 import pytest
+import tomllib
 import yaml
 
 from chart import KUBERNETES, LEAST, helm, needs_helm, pod_of, render, run
@@ -85,6 +86,20 @@ def test_an_optional_port_is_opened_everywhere_or_nowhere(protocol, port):
     assert kinds(LEAST | {protocol: {"enabled": True}}) == {"ConfigMap", "StatefulSet", "Service", "NetworkPolicy"}
 
 
+def test_each_port_accepts_both_address_families_and_nodes_advertise_names():
+    [configs] = render(MOST, "ConfigMap")
+    for config in map(tomllib.loads, configs["data"].values()):
+        listeners = [config["listen"][name] for name in ("client", "bridge", "http", "redis", "dynamodb")]
+        assert listeners == [f"[::]:{port}" for port in range(7400, 7405)]
+        for node in (config["node"], *config["cluster"]["members"]):
+            assert node["client"].endswith(".svc:7400") and node["bridge"].endswith(".svc:7401")
+
+
+def test_each_service_has_the_address_families_of_the_cluster():
+    services = [each["spec"] for each in render(MOST, "Service")]
+    assert {(each.get("ipFamilyPolicy"), each.get("ipFamilies")) for each in services} == {("PreferDualStack", None)}
+
+
 def test_flags_reach_all_nodes_or_one_node():
     nodes = [{"id": 1}, {"id": 2, "extraArgs": ["--accept-lost-writes"]}]
     workloads = render(LEAST | {"nodes": nodes, "extraArgs": ["--log", "text"]}, "StatefulSet")
@@ -144,6 +159,12 @@ def test_the_follower_is_admitted_as_a_backup_and_selects_no_pod_of_the_cron_job
     assert not follower["spec"]["selector"]["matchLabels"].items() <= job["metadata"]["labels"].items()
     assert pod["spec"]["volumes"] == job["spec"]["volumes"]
     assert render(LEAST | {"backup": {"enabled": True, "target": "s3://backups/shop"}}, "Deployment") == []
+
+
+@pytest.mark.parametrize("interval", ["1m 30s", "0.5 Seconds"])
+def test_the_interval_of_the_follower_is_a_duration_of_the_command_line(interval):
+    backup = MOST["backup"] | {"follow": {"enabled": True, "interval": interval}}
+    assert f'--interval, "{interval}"' in helm(LEAST | {"backup": backup}, "template")
 
 
 def test_nested_settings_become_inline_tables():
