@@ -44,9 +44,76 @@ tests:
     input_series:
       - { series: 'up{job="other",instance="db-1:7402"}', values: 1x9 }
     promql_expr_test:
-      - expr: *firing
+      - expr: &critical count by (alertname, job) (ALERTS{alertstate="firing",severity="critical"})
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="CartwheelNotScraped"}', value: 1 }]
+
+  - name: "one pod of three is pending, and so is no target"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 1x9 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="up"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="down"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="CartwheelPeerUnreachable",node="node-1"}', value: 1 }
+          - { labels: '{alertname="CartwheelPeerUnreachable",node="node-2"}', value: 1 }
+
+  - name: "two pods of three are pending, or one is pending and one is down"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel/a",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel/a",node="node-1",state="down"}', values: 2x9 }
+      - { series: 'up{job="cartwheel/b",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel/b",node="node-1",state="down"}', values: 2x9 }
+      - { series: 'up{job="cartwheel/b",instance="db-2:7402"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *critical
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="CartwheelSeveralNodesDown",job="cartwheel/a"}', value: 1 }
+          - { labels: '{alertname="CartwheelSeveralNodesDown",job="cartwheel/b"}', value: 1 }
+
+  - name: "two running nodes that are no targets are not down"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+
+  - name: "one isolated node is not several nodes"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 2x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-3",state="up"}', values: 2x9 }
+    promql_expr_test:
+      - expr: *critical
+        eval_time: 6m
+        exp_samples: []
+
+  - name: "beside a healthy cluster, one cluster loses all its targets, and the only target of another is down"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel/a",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'up{job="cartwheel/b",instance="db-1:7402"}', values: 1 1 stale }
+      - { series: 'up{job="cartwheel/c",instance="db-1:7402"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *critical
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="CartwheelNotScraped",job="cartwheel/b"}', value: 1 }
+          - { labels: '{alertname="CartwheelNotScraped",job="cartwheel/c"}', value: 1 }
 
   - name: "a network partition that Prometheus does not see"
     interval: 1m

@@ -24,22 +24,28 @@ groups:
           runbook: docs/operating/MONITORING.md#cartwheelnodedown
 
       # With n = 3, two nodes may be a majority of the owners of a partition.
+      # A pending pod is no target and has no series `up`, so the first line asks the surviving nodes.
       - alert: CartwheelSeveralNodesDown
         expr: |
-          count by (job) (up{job=~"cartwheel.*"} == 0) > 1
-            unless (cartwheel:unscraped_nodes <= 1 and max by (job) (cartwheel_peers{state="down"}) <= 1)
+          (cartwheel:unscraped_nodes > 1 and max by (job) (cartwheel_peers{state="down"}) > 1)
+            or count by (job) (up{job=~"cartwheel.*"} == 0) > 1
+              unless (cartwheel:unscraped_nodes <= 1 and max by (job) (cartwheel_peers{state="down"}) <= 1)
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.job }} do not answer scrapes."
           runbook: docs/operating/MONITORING.md#cartwheelseveralnodesdown
 
+      # Beside other clusters, only its past samples tell of a cluster that has lost all its targets.
       - alert: CartwheelNotScraped
-        expr: absent(up{job=~"cartwheel.*"})
-        for: 5m
-        labels: { severity: warning }
+        expr: |
+          absent(up{job=~"cartwheel.*"})
+            or (group by (job) (last_over_time(up{job=~"cartwheel.*"}[1h])) unless on (job) up == 1)
+              and on () up{job=~"cartwheel.*"}
+        for: 1m
+        labels: { severity: critical }
         annotations:
-          summary: "Prometheus has no Cartwheel target."
+          summary: 'Prometheus scrapes no node of {{ or $labels.job "any Cartwheel cluster" }}.'
           runbook: docs/operating/MONITORING.md#cartwheelnotscraped
 
       # Nodes that Prometheus can't reach either have their own alert.
