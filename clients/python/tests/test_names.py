@@ -1,5 +1,7 @@
 """Names with several addresses, and addresses that change."""
 
+import contextlib
+import select
 import socket
 import threading
 from collections.abc import Callable, Iterator
@@ -45,6 +47,59 @@ def dns(monkeypatch: pytest.MonkeyPatch) -> Iterator[Dns]:
     monkeypatch.setattr(names, "_LOOK_EVERY", 0.05)
     yield dns
     dns.answers.set()
+
+
+@pytest.fixture
+def black_hole() -> Iterator[Callable[[], str]]:
+    """Makes IPv6 addresses that drop packets: listeners with a full backlog."""
+    with contextlib.ExitStack() as sockets:
+
+        def make() -> str:
+            try:
+                listener = socket.create_server(("::1", 0), family=socket.AF_INET6, backlog=0)
+            except OSError:
+                pytest.skip("the machine has no IPv6")
+            port = sockets.enter_context(listener).getsockname()[1]
+            sockets.enter_context(socket.create_connection(("::1", port), PATIENCE))
+            assert select.select([listener], [], [], PATIENCE)[0]
+            return f"[::1]:{port}"
+
+        yield make
+
+
+@pytest.mark.parametrize("machines", [1, 2])
+def test_ipv4_connects_while_ipv6_drops_packets(
+    connect: Connect, fake: Fake, dns: Dns, black_hole: Callable[[], str], machines: int
+) -> None:
+    dns.addresses = [black_hole() for _ in range(machines)]
+    dns.addresses += [fake(echo).endpoint for _ in range(machines)]
+    # A client that waits for an IPv6 address uses up the time of the request.
+    bucket = connect(NAME, timeout=PATIENCE, connect_timeout=PATIENCE).bucket("b")
+    for _ in range(2 * len(dns.addresses)):
+        bucket.get("k")
+
+
+def test_the_families_alternate_for_a_name_that_is_resolved_at_each_connection(
+    connect: Connect,
+    fake: Fake,
+    dns: Dns,
+    black_hole: Callable[[], str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    # The name stands for itself, like that of a discovered member.
+    monkeypatch.setattr(names, "_look_up", lambda _: [])
+    monkeypatch.setattr(names, "_LOOK_EVERY", 3600)
+    # In the resolver's order, the attempts at IPv6 would take longer than the request may.
+    dns.addresses = [*[black_hole()] * int(8 * PATIENCE), fake(echo).endpoint]
+    connect(NAME, timeout=PATIENCE, connect_timeout=PATIENCE).bucket("b").get("k")
+
+
+def test_addresses_that_all_fail_end_with_the_timeout(
+    connect: Connect, dns: Dns, black_hole: Callable[[], str]
+) -> None:
+    dns.addresses = [black_hole(), "127.0.0.1:1"]
+    with pytest.raises((cw.Unreachable, cw.TimedOut)):
+        connect(NAME, timeout=0.4).bucket("b").get("k")
 
 
 def test_requests_pass_a_frozen_address(connect: Connect, fake: Fake, dns: Dns) -> None:

@@ -5,6 +5,7 @@ Each machine of a name is an endpoint `name:port (address:port)` with a health o
 
 import contextlib
 import ipaddress
+import itertools
 import math
 import socket
 import threading
@@ -23,14 +24,14 @@ _POLL = 0.002
 
 
 def targets(endpoint: str) -> tuple[str, list[tuple[str, int]]]:
-    """The host that the node's certificate must name, and the addresses to try in turn."""
+    """The host that the node's certificate must name, and the addresses to try, best first."""
     name, _, found = endpoint.removesuffix(")").partition(" (")
     return address(name)[0], [address(one) for one in (found or name).split(", ")]
 
 
-def _is_name(endpoint: str) -> bool:
+def is_name(host: str) -> bool:
     try:
-        ipaddress.ip_address(address(endpoint)[0])
+        ipaddress.ip_address(host)
     except ValueError:
         return True
     return False
@@ -45,7 +46,13 @@ def _look_up(name: str) -> list[str]:
     # One IPv4 and one IPv6 address are one machine, which often listens on only one of them.
     if len(set(families.values())) == len(families):
         return [f"{name} ({', '.join(families)})"]
-    return [f"{name} ({one})" for one in sorted(families)]
+    v4 = sorted(one for one in families if families[one] == socket.AF_INET)
+    v6 = sorted(families.keys() - v4)
+    if not v4 or not v6:
+        return [f"{name} ({one})" for one in v4 + v6]
+    # Each address has a fallback, so that no request waits for a family that drops packets.
+    pairs = [*zip(v4, itertools.cycle(v6)), *zip(v6, itertools.cycle(v4))]
+    return [f"{name} ({one}, {fallback})" for one, fallback in pairs]
 
 
 class _Lookup(threading.Thread):
@@ -66,7 +73,7 @@ class Names(ForkAware):
 
     def __init__(self, settings: Settings, health: Health) -> None:
         self._health, self._patience = health, settings.connect_timeout
-        self._names = list(filter(_is_name, settings.endpoints))
+        self._names = [one for one in settings.endpoints if is_name(address(one)[0])]
         # A name stands for itself until a lookup succeeds, so that a request reports the error.
         self._known = {endpoint: [endpoint] for endpoint in settings.endpoints}
         self._has_address = len(self._names) < len(self._known)

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import functools
-import ssl
+import socket
 import time
 from typing import Any, TypeVar
 
@@ -29,6 +29,46 @@ from . import sockets
 from .pipeline import Pipeline
 
 T = TypeVar("T")
+
+
+async def _attempt(target: sockets.Target) -> socket.socket:
+    family, kind, protocol, _, address = target
+    sock = socket.socket(family, kind, protocol)
+    try:
+        sock.setblocking(False)
+        await asyncio.get_running_loop().sock_connect(sock, address)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
+def _discard(attempt: "asyncio.Task[socket.socket]") -> None:
+    if not attempt.cancelled() and attempt.exception() is None:
+        attempt.result().close()
+
+
+async def _open(targets: list[sockets.Target]) -> socket.socket:
+    """Connects by Happy Eyeballs (RFC 8305): the attempts overlap, and the first success wins.
+
+    asyncio's `happy_eyeballs_delay` takes only a name, which it would resolve again.
+    """
+    attempts: set[asyncio.Task[socket.socket]] = set()
+    try:
+        while True:
+            if targets:
+                attempts.add(asyncio.create_task(_attempt(targets.pop(0))))
+            done, _ = await asyncio.wait(
+                attempts, timeout=sockets.ATTEMPT_DELAY, return_when=asyncio.FIRST_COMPLETED
+            )
+            for attempt in done:
+                attempts.remove(attempt)
+                if attempt.exception() is None or not (targets or attempts):
+                    return attempt.result()
+    finally:
+        for attempt in attempts:
+            attempt.cancel()
+            attempt.add_done_callback(_discard)
 
 
 class _Pool:
@@ -136,21 +176,16 @@ class _Pool:
 
     async def _dial(self, pipeline: Pipeline, endpoint: str) -> None:
         (name, addresses), tls = names.targets(endpoint), self._exchange.settings.tls
-        connect = functools.partial(
-            asyncio.get_running_loop().create_connection,
+        if names.is_name(addresses[0][0]):
+            targets = await asyncio.to_thread(sockets.resolve, addresses)
+        else:
+            targets = sockets.resolve(addresses)
+        await asyncio.get_running_loop().create_connection(
             lambda: pipeline,
+            sock=await _open(targets),
             ssl=tls,
             server_hostname=None if tls is None else name,
         )
-        for address in addresses[:-1]:
-            try:
-                await connect(*address)
-                return
-            except OSError as cause:
-                # A failed TLS handshake shows that the machine listens at this address.
-                if isinstance(cause, ssl.SSLError) or pipeline.ended is not None:
-                    raise
-        await connect(*addresses[-1])
 
     def _failed(self, endpoint: str, began: float) -> None:
         # Callers that cancel sooner than the client times out would never report a dead node.

@@ -2,6 +2,8 @@
 
 import concurrent.futures
 import contextlib
+import os
+import selectors
 import socket
 import ssl
 import threading
@@ -47,10 +49,27 @@ def _left(deadline: float) -> float:
 
 
 def _open(addresses: list[tuple[str, int]], deadline: float) -> socket.socket:
-    for address in addresses[:-1]:
-        with contextlib.suppress(OSError):
-            return socket.create_connection(address, _left(deadline))
-    return socket.create_connection(addresses[-1], _left(deadline))
+    """Connects by Happy Eyeballs (RFC 8305): the attempts overlap, and the first success wins."""
+    targets, error = sockets.resolve(addresses), OSError()
+    with selectors.DefaultSelector() as attempts, contextlib.ExitStack() as losers:
+        while targets or attempts.get_map():
+            left = _left(deadline)
+            try:
+                if targets:
+                    family, kind, protocol, _, address = targets.pop(0)
+                    sock = losers.enter_context(socket.socket(family, kind, protocol))
+                    sock.setblocking(False)
+                    with contextlib.suppress(BlockingIOError):
+                        sock.connect(address)
+                    attempts.register(sock, selectors.EVENT_WRITE, sock)
+                for key, _ in attempts.select(min(left, sockets.ATTEMPT_DELAY)):
+                    attempts.unregister(sock := key.data)
+                    if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                        raise OSError(code, os.strerror(code))
+                    return socket.socket(sock.family, sock.type, sock.proto, sock.detach())
+            except OSError as cause:
+                error = cause
+    raise error
 
 
 def _lost(cause: Failure | OSError, stage: Stage) -> Lost:

@@ -1,18 +1,34 @@
 """What both transports do with sockets."""
 
+import itertools
 import os
 import socket
 import struct
-from typing import Protocol
+from typing import Any, Protocol, TypeAlias
 
 from .._core.steps import Failure
 from ..errors import TimedOut, Unreachable
+
+# An entry of `getaddrinfo`.
+Target: TypeAlias = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
+
+# The Connection Attempt Delay of RFC 8305: the head start of each address over the next.
+ATTEMPT_DELAY = 0.25
 
 _NO_LINGER = struct.pack("HH" if os.name == "nt" else "ii", 1, 0)
 
 
 class _Socket(Protocol):
     def setsockopt(self, level: int, option: int, value: int | bytes, /) -> None: ...
+
+
+def resolve(addresses: list[tuple[str, int]]) -> list[Target]:
+    """The targets of the addresses, with their families in turn as in RFC 8305."""
+    families: dict[int, list[Target]] = {}
+    for address in addresses:
+        for target in socket.getaddrinfo(*address, 0, socket.SOCK_STREAM):
+            families.setdefault(target[0], []).append(target)
+    return [one for turn in itertools.zip_longest(*families.values()) for one in turn if one]
 
 
 def configure(sock: _Socket) -> None:
