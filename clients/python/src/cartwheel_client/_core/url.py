@@ -17,7 +17,8 @@ _OPTIONS = (*_FILES, "cluster", "zone", "timeout", "follow_layout")
 
 def arguments(url: str) -> dict[str, Any]:
     """The arguments of the client's constructor."""
-    if not (parts := _URL.fullmatch(url)):
+    # A URL that comes from a file may have the file's byte order mark and last line break.
+    if not (parts := _URL.fullmatch(url.strip("\ufeff\r\n"))):
         raise ValueError(f"the URL must be {_FORM}, with user and password percent-encoded")
     has_tls, user, password, hosts, query = parts.groups()
     found = _options(query)
