@@ -8,7 +8,7 @@ Quorum: TypeAlias = int | Literal["one", "quorum", "all", "local", "each"]
 """A consistency level: a number of replicas, or its name."""
 
 Duration: TypeAlias = float | timedelta | str
-"""Seconds, a `timedelta`, or a text such as "500ms", "90s", "30m", "12h", "7d" or "1h30m"."""
+"""Seconds, a `timedelta`, or a text such as "500ms", "1h 30m", "1.5h" or "2 weeks"."""
 
 Ttl: TypeAlias = Duration
 """A time to live: a duration, or "never" despite the bucket's time to live."""
