@@ -67,10 +67,12 @@ help_heading = "Connection",
 }
 
 fn timeout_ms(text: &str) -> Result<u32, String> {
-    let millis = text.parse().ok().or_else(|| u32::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok());
-    millis
-        .filter(|millis| (1..=60_000).contains(millis))
-        .ok_or_else(|| "give 1ms to 1m, such as 500ms or 30s".to_owned())
+    let expected = "give 1ms to 1m, such as 500ms or 30s";
+    match text.parse().or_else(|_| cartwheel::units::millis(text)) {
+        Ok(millis @ 1..=60_000) => Ok(millis as u32),
+        Ok(_) => Err(expected.to_owned()),
+        Err(bad) => Err(bad.or_expected(expected)),
+    }
 }
 
 impl Target {

@@ -40,5 +40,5 @@ pub mod version;
 
 pub use cartwheel_wire::{
     counters, entropy, failpoints, fixed_settings, history_buckets, key, keyspace, limits, map, node, table,
-    table_buckets, time,
+    table_buckets, text, time, units,
 };

@@ -26,4 +26,5 @@ pub mod store;
 pub mod table;
 pub mod table_buckets;
 pub mod time;
+pub mod units;
 pub mod version;

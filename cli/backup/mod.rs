@@ -72,9 +72,10 @@ pub async fn on_cluster<T>(
     Ok(work(&cartwheel_backup::Target { client: &client, builder: &builder, timeout: target.timeout() }).await?)
 }
 
-pub fn rate(word: &str) -> Result<NonZeroU64, &'static str> {
-    let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<ByteSize>();
-    bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64())).ok_or("expected bytes per second, such as 50MB")
+pub fn rate(word: &str) -> Result<NonZeroU64, String> {
+    let expected = "expected bytes per second, such as 50MB";
+    let bytes = cartwheel::units::rate(word).map_err(|bad| bad.or_expected(expected))?;
+    NonZeroU64::new(bytes).ok_or_else(|| expected.to_owned())
 }
 /// The progress bar and the notes of a backup or a restore.
 #[derive(Default)]

@@ -94,7 +94,7 @@ struct Create {
     #[arg(long)]
     best_effort: bool,
     /// Timeout of the hinted handoff and repair that precede the backup
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = cartwheel::units::duration)]
     prepare_timeout: Duration,
 }
 
@@ -107,7 +107,7 @@ struct Follow {
     #[command(flatten)]
     location: Location,
     /// The time between two copies, which is about what the loss of the cluster would cost
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = cartwheel::units::duration)]
     interval: Duration,
 }
 

@@ -8,6 +8,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::client::{BucketChange, BucketEdit, HistoryClose};
 use cartwheel::quorum::QuorumKind;
 use cartwheel::table::{IndexProjection, KeySchema};
+use cartwheel::units::{self, BadUnit};
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{BucketSize, BucketUpdate, Client, DatabaseEdit};
 use cartwheel_http::{Ttl, kind_of};
@@ -592,10 +593,14 @@ struct Limits {
     rate_limit: Option<u32>,
 }
 
-fn quota(word: &str) -> Result<u64, &'static str> {
-    // The parser returns `u64::MAX` on overflow. Zero stands for no quota.
-    let bytes = word.parse().ok().map(|bytesize::ByteSize(bytes)| bytes).filter(|bytes| (1..u64::MAX).contains(bytes));
-    bytes.or((word == "none").then_some(0)).ok_or("expected a size above zero, such as 10GiB, or `none`")
+fn quota(word: &str) -> Result<u64, String> {
+    let expected = "expected a size above zero, such as 10GiB, or `none`";
+    match units::size(word) {
+        // Zero stands for no quota.
+        _ if word == "none" => Ok(0),
+        Ok(0) => Err(expected.to_owned()),
+        size => size.map_err(|bad| bad.or_expected(expected)),
+    }
 }
 
 fn rate_limit(word: &str) -> Result<u32, &'static str> {
@@ -603,20 +608,20 @@ fn rate_limit(word: &str) -> Result<u32, &'static str> {
     limit.or((word == "none").then_some(0)).ok_or("expected requests per second from 1, or `none`")
 }
 
-fn ttl_delay_ms(word: &str) -> Result<u64, &'static str> {
-    match word.parse() {
+fn ttl_delay_ms(word: &str) -> Result<u64, String> {
+    let expected = "expected a duration, such as 2d, or `none`";
+    match units::millis(word) {
         _ if word == "none" => Ok(0),
-        // `never` parses as zero, but would mean the opposite here.
-        Ok(Ttl(delay_ms)) if delay_ms > 0 => Ok(delay_ms),
-        _ => Err("expected a duration, such as 2d, or `none`"),
+        Ok(0) => Err(expected.to_owned()),
+        delay_ms => delay_ms.map_err(|bad| bad.or_expected(expected)),
     }
 }
 
-fn history_ms(word: &str) -> Result<u64, &'static str> {
+fn history_ms(word: &str) -> Result<u64, String> {
     if word == "off" {
         return Ok(0);
     }
-    retention_ms(word).map_err(|_| "expected a duration, such as 7d, or `off`")
+    retention_ms(word).map_err(|bad| bad.or_expected("expected a duration, such as 7d, or `off`"))
 }
 
 fn database_edit(word: &str) -> Result<DatabaseEdit, &'static str> {
@@ -626,8 +631,8 @@ fn database_edit(word: &str) -> Result<DatabaseEdit, &'static str> {
     word.parse().map(DatabaseEdit::Set).map_err(|_| "expected a number from 0 to 255, or `none`")
 }
 
-fn retention_ms(text: &str) -> Result<u64, humantime::DurationError> {
-    Ok(u64::try_from(humantime::parse_duration(text)?.as_millis()).unwrap_or(u64::MAX).max(1))
+fn retention_ms(text: &str) -> Result<u64, BadUnit> {
+    Ok(units::millis(text)?.max(1))
 }
 
 /// A bucket, with its size if that is known.

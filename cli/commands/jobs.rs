@@ -61,11 +61,9 @@ fn rate(word: &str) -> Result<JobChange, String> {
     if matches!(word, "off" | "none") {
         return Ok(JobChange::Unthrottle);
     }
-    let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<bytesize::ByteSize>();
-    // The parser returns `u64::MAX` on overflow.
-    let bytes = bytes.ok().filter(|bytes| bytes.as_u64() < u64::MAX);
-    let bytes = bytes.ok_or("expected bytes per second, such as 20MB, or `off`")?;
-    let limit = NonZeroU64::new(bytes.as_u64()).ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
+    let expected = "expected bytes per second, such as 20MB, or `off`";
+    let bytes = cartwheel::units::rate(word).map_err(|bad| bad.or_expected(expected))?;
+    let limit = NonZeroU64::new(bytes).ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
     Ok(JobChange::Throttle(limit))
 }
 

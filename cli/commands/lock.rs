@@ -31,10 +31,10 @@ pub struct Lock {
     /// Name of the lock, which is a key of the bucket
     name: OsString,
     /// Time for which a dead holder blocks the lock, from 500ms to 1d; a live holder renews it
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = cartwheel::units::duration)]
     lease: Duration,
     /// Longest wait for the lock; 0s tries once [default: for ever]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = cartwheel::units::duration)]
     wait: Option<Duration>,
     /// Text that others read in the key after a random id, such as this machine's name
     #[arg(long, value_name = "TEXT")]

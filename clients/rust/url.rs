@@ -46,8 +46,13 @@ impl ClientBuilder {
                 ("cluster", _) => self = self.cluster(value.parse().map_err(invalid)?),
                 ("zone", _) => self = self.zone(value),
                 ("timeout", _) => {
-                    let timeout = humantime::parse_duration(&value).ok().filter(|timeout| !timeout.is_zero());
-                    self = self.timeout(timeout.ok_or_else(|| invalid("timeout is a duration, such as 500ms or 2s"))?);
+                    let expected = "timeout is a duration, such as 500ms or 2s";
+                    let timeout =
+                        cartwheel_wire::units::duration(&value).map_err(|bad| invalid(bad.or_expected(expected)))?;
+                    if timeout.is_zero() {
+                        return Err(invalid(expected));
+                    }
+                    self = self.timeout(timeout);
                 }
                 ("follow_layout", "true") => self = self.follow_layout(),
                 ("follow_layout", "false") => {}

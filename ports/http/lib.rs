@@ -22,6 +22,7 @@ mod routes;
 mod server;
 mod service;
 mod shared;
+mod times;
 mod ttl;
 mod view;
 
@@ -31,5 +32,6 @@ pub use problem::Problem;
 pub use routes::fuzzing::parse_parameters;
 pub use server::{HttpServer, ListenError};
 pub use service::{Peer, Service};
+pub use times::{BadTime, TypedTime};
 pub use ttl::{BadTtl, Ttl};
 pub use view::{BadKey, View, kind_of};

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use cartwheel::message::client::Expiry;
+use cartwheel::units::{self, BadUnit};
 
 const NEVER: &str = "never";
 
@@ -13,8 +14,8 @@ const NEVER: &str = "never";
 pub struct Ttl(pub u64);
 
 #[derive(Debug, thiserror::Error)]
-#[error("a time to live is `never`, or at least 1ms with its unit, such as 90s, 30m, 12h or 7d")]
-pub struct BadTtl;
+#[error("{}", .0.or_expected("a time to live is `never`, or at least 1ms with its unit, such as 90s, 30m, 12h or 7d"))]
+pub struct BadTtl(pub BadUnit);
 
 impl Ttl {
     pub fn expiry(self) -> Expiry {
@@ -31,13 +32,14 @@ impl FromStr for Ttl {
     type Err = BadTtl;
 
     fn from_str(text: &str) -> Result<Self, BadTtl> {
-        if text == NEVER {
+        if text.trim().eq_ignore_ascii_case(NEVER) {
             return Ok(Self(0));
         }
-        let duration = humantime::parse_duration(text).map_err(|_| BadTtl)?;
-        // Zero is refused: it could mean "at once" as well as "never".
-        let millis = u64::try_from(duration.as_millis()).ok();
-        millis.filter(|millis| *millis > 0).map(Self).ok_or(BadTtl)
+        match units::millis(text).map_err(BadTtl)? {
+            // Zero could mean "at once" as well as "never".
+            0 => Err(BadTtl(BadUnit::NoDuration)),
+            millis => Ok(Self(millis)),
+        }
     }
 }
 
@@ -66,6 +68,15 @@ mod tests {
     fn a_time_to_live_without_a_unit_or_under_a_millisecond_is_refused() {
         for text in ["", "30", "0", "0s", "10us", "-1s"] {
             assert!(text.parse::<Ttl>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_python_client_has_the_same_durations() {
+        let table = include_str!("../../clients/python/tests/durations.txt");
+        for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (text, expected) = line.rsplit_once('\t').unwrap();
+            assert_eq!(units::millis(text).ok(), expected.parse().ok(), "{text:?}");
         }
     }
 }

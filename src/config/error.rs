@@ -54,6 +54,9 @@ pub enum ConfigError {
     },
     #[error(transparent)]
     Memory(#[from] MemoryError),
+    /// A duration or a size has two readings.
+    #[error("{key} is refused: {cause}")]
+    Ambiguous { key: String, cause: cartwheel_wire::units::BadUnit },
     /// A public address of the node is 0.0.0.0 or `[::]`, to which clients and peers can't connect.
     #[error(
         "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
@@ -76,6 +79,7 @@ impl ConfigError {
             Self::UnknownSetting { key, .. }
             | Self::Missing { key, .. }
             | Self::Refused { key, .. }
+            | Self::Ambiguous { key, .. }
             | Self::Repeated { key, .. }
             | Self::Extension { key, .. }
             | Self::Unspecified { key, .. }

@@ -94,11 +94,7 @@ impl MemoryBudget {
             let percent = percent.parse().ok()?;
             return (1..=PERCENT_MAX).contains(&percent).then_some(Self::Percent(percent));
         }
-        let (number, unit) = match text.strip_suffix("MiB") {
-            Some(number) => (number, MIB),
-            None => (text.strip_suffix("GiB")?, 1024 * MIB),
-        };
-        let bytes = number.parse::<u64>().ok()?.checked_mul(unit)?;
+        let bytes = cartwheel_wire::units::size(text).ok()?;
         (bytes >= BYTES_MIN).then_some(Self::Bytes(bytes))
     }
 
@@ -170,7 +166,8 @@ mod tests {
         let half = MemoryBudget::Bytes(512 * MIB);
         assert_eq!(MemoryBudget::parse("512MiB"), Some(half));
         assert_eq!(half.to_string(), "512MiB");
-        for wrong in ["", "%", "0%", "91%", "512", "15MiB", "1GB", "99999999999999GiB"] {
+        assert_eq!(MemoryBudget::parse("1 GB"), Some(MemoryBudget::Bytes(1_000_000_000)));
+        for wrong in ["", "%", "0%", "91%", "512", "15MiB", "1G", "99999999999999GiB"] {
             assert_eq!(MemoryBudget::parse(wrong), None, "{wrong}");
         }
     }

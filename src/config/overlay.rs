@@ -1,5 +1,6 @@
 //! Merges the given settings over the defaults, and checks each name and value.
 
+use cartwheel_wire::units::{self, BadUnit};
 use toml::{Table, Value};
 
 use super::rules::{MEMBER_RULES, RULES, Rule, rule_of};
@@ -19,7 +20,9 @@ pub(super) fn over_defaults(settings: Table) -> Result<Table, ConfigError> {
                 known.insert(name, value);
                 continue;
             }
-            check_setting(&format!("{section}.{name}"), &value, known)?;
+            let key = format!("{section}.{name}");
+            let value = without_unit(&key, value)?;
+            check_setting(&key, &value, known)?;
             known.insert(name, value);
         }
     }
@@ -55,8 +58,30 @@ pub fn setting_from_text(key: &str, text: &str) -> Result<Value, ConfigError> {
     if rule.is_text() {
         return Ok(as_text);
     }
-    let value = text.parse::<Value>();
-    value.map_err(|_| refused(key, &as_text, rule))
+    if let Ok(value) = text.parse() {
+        return Ok(value);
+    }
+    match without_unit(key, as_text)? {
+        unchanged @ Value::String(_) => Err(refused(key, &unchanged, rule)),
+        number => Ok(number),
+    }
+}
+
+/// Turns a text such as `30s` or `1GiB` into the number of a setting in milliseconds or bytes. Any other value stays as
+/// it is, for its rule to judge.
+fn without_unit(key: &str, value: Value) -> Result<Value, ConfigError> {
+    let rule = rule_of(key);
+    let parsed = match value.as_str() {
+        Some(text) if key.ends_with("_ms") => units::millis(text),
+        Some(text) if key.ends_with("_bytes_per_second") => units::rate(text),
+        Some(text) if key.contains("_bytes") || rule == Some(Rule::Memory) => units::size(text),
+        _ => return Ok(value),
+    };
+    match parsed {
+        Ok(number) if rule != Some(Rule::Memory) => Ok(i64::try_from(number).map_or(value, Value::Integer)),
+        Ok(_) | Err(BadUnit::NoDuration | BadUnit::NoSize) => Ok(value),
+        Err(cause) => Err(ConfigError::Ambiguous { key: key.to_owned(), cause }),
+    }
 }
 
 fn section_of<'a>(whole: &'a mut Table, section: &str) -> Result<&'a mut Table, ConfigError> {
@@ -146,4 +171,19 @@ fn float(number: f64) -> String {
 fn unknown(key: String, known: &Table) -> ConfigError {
     let known = known.keys().cloned().collect();
     ConfigError::UnknownSetting { key, known }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_in_milliseconds_or_bytes_takes_a_unit() {
+        assert_eq!(setting_from_text("listen.drain_ms", "1m").unwrap(), Value::Integer(60_000));
+        assert_eq!(setting_from_text("storage.reserve_bytes", "1KiB").unwrap(), Value::Integer(1024));
+        for (file, advice) in [("listen.drain_ms = '1M'", "1m or 1months"), ("memory.budget = '2G'", "2GB or 2GiB")] {
+            let refusal = over_defaults(file.parse().unwrap()).unwrap_err().to_string();
+            assert!(refusal.ends_with(advice), "{refusal}");
+        }
+    }
 }

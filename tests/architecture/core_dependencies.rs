@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 17] = [
+const ALLOWED: [(&str, &str); 19] = [
     ("cartwheel-wire", "the types that clients share"),
     ("bytes", "values travel from frame to store as slices of one buffer"),
+    ("bytesize", "parses sizes, a pure function"),
     ("chacha20poly1305", "the cipher that seals cursors; key and nonce are arguments"),
     ("crc32c", "the checksum of a stored record, a pure function"),
     ("derive_more", "sums of counters, field by field, at compile time only"),
+    ("humantime", "parses durations, a pure function"),
     ("rmp", "records are MessagePack, written field by field"),
     ("rmp-serde", "message bodies are MessagePack, to and from bytes in memory"),
     ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),

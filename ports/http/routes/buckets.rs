@@ -1,6 +1,5 @@
 //! The list, creation, changes and sizes of buckets.
 
-use bytesize::ByteSize;
 use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
@@ -10,6 +9,7 @@ use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
 };
 use cartwheel::quorum::QuorumKind;
+use cartwheel::units::{self, BadUnit};
 use cartwheel::version::ConflictRule;
 use hyper::Method;
 use schemars::JsonSchema;
@@ -183,12 +183,12 @@ impl Words {
     }
 
     fn quota_bytes(&self, given: Option<u64>) -> Result<Option<u64>, Problem> {
-        let bytes = match self.quota.as_deref().map(|text| (text, text.parse())) {
+        let expected = "`quota` is a size above zero, such as 10GiB, or `none`";
+        let bytes = match self.quota.as_deref().map(|text| (text, units::size(text))) {
             None => None,
             Some((NONE, _)) => Some(0),
-            // The parser returns `u64::MAX` on overflow.
-            Some((_, Ok(ByteSize(bytes)))) if (1..u64::MAX).contains(&bytes) => Some(bytes),
-            Some(_) => return Err(Problem::bad_request("`quota` is a size above zero, such as 10GiB, or `none`")),
+            Some((_, Ok(0))) => return Err(Problem::bad_request(expected)),
+            Some((_, size)) => Some(size.map_err(|bad| Problem::bad_request(bad.or_expected(expected)))?),
         };
         agreed(["quota", "quota_bytes"], bytes, given)
     }
@@ -213,10 +213,12 @@ impl Words {
 }
 
 fn duration_ms(name: &str, text: &str) -> Result<u64, Problem> {
-    match text.parse() {
-        Ok(Ttl(ms @ 1..)) => Ok(ms),
-        _ => Err(Problem::bad_request(format!("`{name}` is a duration with its unit, such as 12h or 2d"))),
-    }
+    let bad = match units::millis(text) {
+        Ok(ms @ 1..) => return Ok(ms),
+        Ok(0) => BadUnit::NoDuration,
+        Err(bad) => bad,
+    };
+    Err(Problem::bad_request(bad.or_expected(&format!("`{name}` is a duration with its unit, such as 12h or 2d"))))
 }
 
 /// The value of a setting that has two names.

@@ -1,7 +1,5 @@
 //! The history of a bucket over HTTP.
 
-use std::time::UNIX_EPOCH;
-
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use cartwheel::message::Message;
 use cartwheel::message::client::{ChangeCause, HistoryRead, KeyChange};
@@ -16,7 +14,7 @@ use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
-use crate::ttl::Ttl;
+use crate::times::TypedTime;
 use crate::view::View;
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -105,16 +103,13 @@ impl HistoryQuery {
         let Some(text) = &self.since else {
             return Ok(0);
         };
-        if let Ok(time) = humantime::parse_rfc3339(text) {
-            let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            return Ok(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX).max(1));
-        }
-        match text.parse() {
+        match text.parse().map_err(|bad| Problem::bad_request(format!("invalid `since`: {bad}")))? {
+            TypedTime::Exact(time_ms) => Ok(time_ms.max(1)),
             // Beside a cursor, an age would skip the changes since the previous page.
-            Ok(Ttl(1..)) if !self.cursor.is_empty() => Ok(0),
-            Ok(Ttl(age_ms @ 1..)) => Ok(now_ms.saturating_sub(age_ms).max(1)),
-            _ => Err(Problem::bad_request(
-                "`since` is a time in UTC, such as 2027-01-05T14:01:00Z, or an age, such as 10m",
+            TypedTime::Age(_) if !self.cursor.is_empty() => Ok(0),
+            TypedTime::Age(age_ms) => Ok(now_ms.saturating_sub(age_ms).max(1)),
+            TypedTime::Local(_) | TypedTime::OfDay(_) => Err(Problem::bad_request(
+                "`since` may be in UTC or in your time zone: add the date and the zone, as in 2027-01-05T14:01:00Z",
             )),
         }
     }
