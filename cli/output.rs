@@ -4,6 +4,8 @@ use std::fmt::Display;
 use std::io::{self, Write};
 
 use cartwheel::bucket::BucketDurability;
+use cartwheel::text::inert;
+pub use cartwheel::text::readable;
 use cartwheel::version::ConflictRule;
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, TableStyle};
@@ -33,12 +35,26 @@ pub fn json<T: Serialize>(value: &T) -> io::Result<()> {
 }
 
 pub fn line(text: &str) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    out.write_all(text.trim_end().as_bytes())?;
-    out.write_all(b"\n")
+    lines(&format!("{}\n", text.trim_end()))
 }
 
-pub fn raw(bytes: &[u8]) -> io::Result<()> {
+/// Prints text that has its own line breaks. All text passes here or through [`note`], so none can command a terminal.
+pub fn lines(text: &str) -> io::Result<()> {
+    raw(inert(text).as_bytes())
+}
+
+/// Prints a stored value: unchanged into a file or a pipe, and as text on a terminal.
+pub fn value(bytes: &[u8]) -> io::Result<()> {
+    if !io::IsTerminal::is_terminal(&io::stdout()) {
+        return raw(bytes);
+    }
+    match str::from_utf8(bytes) {
+        Ok(text) => lines(text),
+        Err(_) => lines(&readable(bytes)),
+    }
+}
+
+fn raw(bytes: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(bytes)?;
     out.flush()
@@ -47,7 +63,7 @@ pub fn raw(bytes: &[u8]) -> io::Result<()> {
 /// Prints a note on standard error, separate from the output that scripts read.
 pub fn note(text: &str) {
     // Ignore a write error: there is nowhere left to report it.
-    let _ = writeln!(io::stderr().lock(), "{text}");
+    let _ = writeln!(io::stderr().lock(), "{}", inert(text));
 }
 
 /// Columns separated by spaces, without borders: easy to grep.
@@ -99,14 +115,6 @@ pub fn conflict(rule: ConflictRule) -> String {
     format!("{rule:?}").to_lowercase()
 }
 
-/// Formats bytes as readable text. Printable UTF-8 is unchanged, and everything else is escaped.
-pub fn readable(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains(|found: char| found.is_control() || found == '\\') => text.to_owned(),
-        _ => bytes.escape_ascii().to_string(),
-    }
-}
-
 /// Clears a terminal for the next table of a repeated report.
 pub fn clear(format: Option<Format>) -> io::Result<()> {
     if format != Some(Format::Json) && io::IsTerminal::is_terminal(&io::stdout()) {
@@ -119,14 +127,6 @@ pub fn clear(format: Option<Format>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn bytes_that_are_not_text_are_escaped() {
-        assert_eq!(readable("größe".as_bytes()), "größe");
-        assert_eq!(readable(b"a\nb"), "a\\nb");
-        assert_eq!(readable(&[0xff, 0x00]), "\\xff\\x00");
-        assert_eq!(readable(br"\xff"), r"\\xff", "distinct from the escaped byte");
-    }
 
     #[test]
     fn a_long_line_is_broken_between_words() {

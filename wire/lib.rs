@@ -25,6 +25,7 @@ pub mod quorum;
 pub mod store;
 pub mod table;
 pub mod table_buckets;
+pub mod text;
 pub mod time;
 pub mod units;
 pub mod version;

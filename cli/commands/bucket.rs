@@ -703,7 +703,7 @@ fn details(Row { policy, keys, bytes, restorable_ms }: &Row) -> String {
     lines.extend(
         restorable_ms.map(|(from, to)| ("restorable", format!("{} to {}", times::show(from), times::show(to)))),
     );
-    lines.iter().map(|(name, value)| format!("{name:<17} {value}\n")).collect()
+    lines.iter().map(|(name, value)| format!("{name:<17} {}\n", output::readable(value.as_bytes()))).collect()
 }
 
 /// Such as `customer (string), order (number)`.

@@ -95,7 +95,7 @@ impl Changes {
             loop {
                 let batch = history.next().await?;
                 let lines: io::Result<String> = batch.changes.iter().map(|own| line(&view, own, format)).collect();
-                output::raw(lines?.as_bytes())?;
+                output::lines(&lines?)?;
                 let has_all =
                     batch.is_caught_up || HistoryCursor::decode(&batch.cursor).is_ok_and(|own| own.segment >= end);
                 if let Some(path) = &self.cursor_file

@@ -16,7 +16,7 @@ pub struct Completions {
 
 impl Completions {
     pub fn run(self) -> Result<(), Failure> {
-        Ok(output::raw(&script(self.shell))?)
+        Ok(output::value(&script(self.shell))?)
     }
 }
 

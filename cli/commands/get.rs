@@ -19,7 +19,8 @@ use crate::tokens::{self, Tokens};
 
 /// Read a key: its values and their context (vector clock)
 ///
-/// Prints the value unchanged; siblings each follow a header line. A set is printed one element per line, escaped if
+/// Prints the value unchanged, or escaped on a terminal; siblings each follow a header line.
+/// A set is printed one element per line, escaped if
 /// it is not text, a counter as its total, and a map one field per line. The item of a table, and a Redis hash, list, set
 /// or sorted set, are printed as plain JSON.
 ///
@@ -100,7 +101,7 @@ fn as_table(view: &BucketView, object: &Object) -> String {
         table.add_row([
             view.value_text(value),
             value.bytes.len().to_string(),
-            value.attributes.content_type.clone(),
+            output::readable(value.attributes.content_type.as_bytes()),
             value.expires.map(as_text).unwrap_or_default(),
         ]);
     }
@@ -123,7 +124,7 @@ fn print_lines(view: &BucketView, object: &Object) -> io::Result<()> {
         }
         lines += &(output::readable(&value.bytes) + "\n");
     }
-    output::raw(lines.as_bytes())
+    output::lines(&lines)
 }
 
 /// Prints one value unchanged, or each sibling after a header with its length.
@@ -138,12 +139,12 @@ fn print_values(view: &BucketView, object: &Object) -> Result<(), Failure> {
         if count > 1 {
             let (number, bytes) = (index + 1, value.bytes.len());
             let header = format!("--- sibling {number} of {count}, {bytes} bytes\n");
-            output::raw(header.as_bytes())?;
+            output::lines(&header)?;
         }
-        output::raw(&value.bytes)?;
+        output::value(&value.bytes)?;
         // On a terminal a newline keeps the prompt on its own line; a file gets only the value's bytes.
         if count > 1 || io::stdout().is_terminal() && !value.bytes.ends_with(b"\n") {
-            output::raw(b"\n")?;
+            output::lines("\n")?;
         }
     }
     if count > 1 {

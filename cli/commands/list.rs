@@ -130,7 +130,7 @@ impl List {
                 listing.entries.extend(entries);
                 listing.prefixes.extend(page.prefixes);
             } else {
-                output::raw(lines(view, entries, page.prefixes, self.range.reverse).as_bytes())?;
+                output::lines(&lines(view, entries, page.prefixes, self.range.reverse))?;
             }
             listing.next = page.next;
             match &listing.next {

@@ -78,7 +78,7 @@ impl Query {
                     kept.extend(page.items);
                 } else {
                     let lines = page.items.iter().map(|item| line(&view, item) + "\n");
-                    output::raw(String::from_iter(lines).as_bytes())?;
+                    output::lines(&String::from_iter(lines))?;
                 }
             }
             show_end(&view, &kept, next.as_deref().map(tokens::base64), format)

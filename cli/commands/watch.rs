@@ -62,7 +62,7 @@ impl Watch {
             loop {
                 let changes = watch.next().await?;
                 let lines: io::Result<String> = changes.events.iter().map(|event| line(&view, event, format)).collect();
-                output::raw(lines?.as_bytes())?;
+                output::lines(&lines?)?;
                 if let Some(path) = &self.cursor_file {
                     files::replace(path, &tokens::base64(&changes.cursor)).map_err(failed("write", path))?;
                 }

@@ -171,7 +171,7 @@ impl BadKey {
                 KeyType::Number => ("a number", "1"),
                 KeyType::Binary => ("binary, in base64", r#""AQID""#),
             };
-            described.push(format!("the {role} {name} ({type_name})"));
+            described.push(format!("the {role} {} ({type_name})", cartwheel::text::readable(name.as_bytes())));
             values.push(example.trim_matches('"'));
             members.push(format!("{}:{example}", json!(name)));
         }

@@ -54,10 +54,7 @@ impl SlowLog {
     /// A key as the log has it: printable UTF-8 as it is, and anything else escaped.
     pub fn shown_key(key: &[u8]) -> String {
         let kept = &key[..key.len().min(KEY_LEN_MAX)];
-        let mut shown = match str::from_utf8(kept) {
-            Ok(text) if !text.contains(|found: char| found.is_control() || found == '\\') => text.to_owned(),
-            _ => kept.escape_ascii().to_string(),
-        };
+        let mut shown = cartwheel_wire::text::readable(kept);
         if kept.len() < key.len() {
             shown.push('…');
         }
