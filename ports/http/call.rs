@@ -89,8 +89,11 @@ impl Call<'_> {
         let value = serde_ignored::deserialize(&mut reader, |path| unknown = Some(path.to_string()))
             .and_then(|value| reader.end().map(|()| value));
         // An unknown field comes first: a misspelled field is also a missing one.
+        // The check builds the schema, which a body without such a field need not pay for.
+        if unknown.is_some() || value.is_ok() && memchr::memmem::find(&body, b"null").is_some() {
+            known_fields::check::<T>(&body)?;
+        }
         if let Some(path) = unknown {
-            known_fields::check::<T>(&serde_json::from_slice(&body).unwrap_or_default())?;
             return Err(Problem::bad_request(format!("invalid body: unknown field {path}")));
         }
         value.map_err(|error| Problem::bad_request(format!("invalid body: {error}")))

@@ -11,6 +11,7 @@ mod json;
 mod key;
 mod key_condition;
 pub mod legacy;
+mod members;
 mod number;
 mod outcome;
 mod outline;
@@ -38,6 +39,7 @@ pub use key::{
     is_projected, key_type_name, segment_hash, segment_range,
 };
 pub use key_condition::{KeyConditions, SortCondition};
+pub use members::Members;
 pub use number::Number;
 pub use outcome::WriteOutcome;
 pub use outline::Outline;

@@ -7,6 +7,7 @@ use cartwheel::bucket::ValueType;
 use cartwheel::message::Message;
 use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put, PutDone};
 use cartwheel_actors::KeyCall;
+use cartwheel_items::Members;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
@@ -35,9 +36,11 @@ enum KeyUpdate {
 #[serde(deny_unknown_fields)]
 struct MapChanges {
     /// The new values of fields: each a string, `{"base64": …}`, or other JSON, which is stored as its text.
-    set: Option<BTreeMap<String, AnyJson>>,
+    #[schemars(with = "Option<BTreeMap<String, AnyJson>>")]
+    set: Option<Members<AnyJson>>,
     /// The numbers to add to counters. After an error of the kind `OutcomeUnknown`, a retry may count twice.
-    increment: Option<BTreeMap<String, i64>>,
+    #[schemars(with = "Option<BTreeMap<String, i64>>")]
+    increment: Option<Members<i64>>,
     /// The names of the fields to remove.
     remove: Option<ElementList>,
 }
@@ -138,7 +141,7 @@ impl KeyUpdate {
     fn has_increment(&self) -> bool {
         match self {
             Self::One(update) => matches!(update, Update::Increment(_) | Update::IncrementWithin { .. }),
-            Self::OfMap(changes) => changes.increment.as_ref().is_some_and(|counters| !counters.is_empty()),
+            Self::OfMap(changes) => changes.increment.as_ref().is_some_and(|counters| !counters.0.is_empty()),
         }
     }
 }
@@ -177,9 +180,11 @@ async fn change_map(
     expiry: Option<Expiry>,
 ) -> Result<Outcome, Problem> {
     let removed = changes.remove.map(ElementList::into_bytes).transpose()?.unwrap_or_default();
-    let mut update =
-        MapUpdate { increments: changes.increment.into_iter().flatten().collect(), ..MapUpdate::default() };
-    for (name, value) in changes.set.into_iter().flatten() {
+    let mut update = MapUpdate {
+        increments: changes.increment.into_iter().flat_map(|counters| counters.0).collect(),
+        ..MapUpdate::default()
+    };
+    for (name, value) in changes.set.into_iter().flat_map(|values| values.0) {
         update.values.push((name, value.given()?.into_bytes()));
     }
     let outcome = if !update.values.is_empty() || !update.increments.is_empty() {
