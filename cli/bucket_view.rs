@@ -21,6 +21,7 @@ use crate::tokens::{self, JsonKey, Tokens};
 pub struct BucketView {
     view: View,
     pub value_type: ValueType,
+    pub is_redis: bool,
 }
 
 /// The views of all buckets.
@@ -65,7 +66,7 @@ pub struct Decoded {
 
 impl BucketView {
     pub fn of(policy: &Policy) -> Self {
-        Self { view: View::of(policy), value_type: policy.value_type }
+        Self { view: View::of(policy), value_type: policy.value_type, is_redis: policy.redis_database.is_some() }
     }
 
     pub async fn fetch(client: &Client, bucket: &str) -> Result<Self, Failure> {

@@ -17,6 +17,8 @@ use crate::output::{self, Format};
 use crate::request_options::ReadOptions;
 use crate::tokens::{self, Tokens};
 
+pub(super) const SIBLING_HEADER: &str = "--- sibling";
+
 /// Read a key: its values and their context (vector clock)
 ///
 /// Prints the value unchanged, or escaped on a terminal; siblings each follow a header line.
@@ -138,7 +140,7 @@ fn print_values(view: &BucketView, object: &Object) -> Result<(), Failure> {
     for (index, value) in object.values.iter().enumerate() {
         if count > 1 {
             let (number, bytes) = (index + 1, value.bytes.len());
-            let header = format!("--- sibling {number} of {count}, {bytes} bytes\n");
+            let header = format!("{SIBLING_HEADER} {number} of {count}, {bytes} bytes\n");
             output::lines(&header)?;
         }
         output::value(&value.bytes)?;

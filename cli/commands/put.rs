@@ -10,6 +10,7 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel_client::Written;
 use clap::Args;
 
+use super::get::SIBLING_HEADER;
 use crate::bucket_view::BucketView;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
@@ -22,7 +23,8 @@ use crate::tokens::{self, Tokens};
 ///
 /// Without --replace or --context (the vector clock from `get`), existing values are kept as siblings, so that no write
 /// is lost; in a bucket with `conflict` lww or linearizable they are replaced.
-/// The value of a table's item is plain JSON or DynamoDB JSON; a whole item may also take the place of the key.
+/// The value of a table's item is plain JSON as `get` prints it, DynamoDB JSON, or a line of `export`; a whole item may
+/// also take the place of the key.
 /// With -o json: {"context":TOKEN}, a context that covers the new value
 /// and the replaced values, and in a linearizable bucket "version":"DIGITS".
 #[derive(Debug, Args)]
@@ -45,8 +47,7 @@ pub struct Put {
     replace: bool,
     /// Write only if the key has no value; else the exit code is 3
     ///
-    /// Of many racing puts exactly one wins in a healthy cluster. Across a network partition two may win and become
-    /// siblings: a condition is exact only in a linearizable bucket.
+    /// Of many racing puts at most one wins. The put needs a majority of the key's owners.
     #[arg(long, conflicts_with = "Expected")]
     if_absent: bool,
     /// Write only if the key has a value, and --context covers all its values; else the exit code is 3
@@ -81,6 +82,13 @@ impl Put {
             (Some(value), _) => view.key_and_value(&self.key, value)?,
         };
         let (bucket, content_type) = (client.bucket(&self.bucket), self.content_type.clone().unwrap_or_default());
+        // `get` prints a collection as JSON, which a put would store as a string in its place.
+        if view.is_redis && !self.replace && matches!(value.first(), Some(b'{' | b'[')) {
+            let stored = bucket.get(&key).send().await?;
+            if stored.values.iter().any(|value| view.json(value).is_some()) {
+                return Err(UsageError::PutOverCollection.into());
+            }
+        }
         if self.replace {
             let request = bucket.replace(key, value).content_type(content_type);
             return self.options.replace(with_expiry!(request, self.expiry)).await.map_err(Failure::Write);
@@ -113,7 +121,11 @@ fn from_file(path: &Path) -> Result<Bytes, Failure> {
 }
 
 fn from_stdin() -> Result<Bytes, Failure> {
-    read(io::stdin().lock(), Path::new("standard input"))
+    let value = read(io::stdin().lock(), Path::new("standard input"))?;
+    if value.starts_with(format!("{SIBLING_HEADER} 1 of ").as_bytes()) {
+        return Err(UsageError::PutOfSiblings.into());
+    }
+    Ok(value)
 }
 
 /// Reads at most the longest value of any bucket, since the source may be endless.

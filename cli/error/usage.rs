@@ -21,6 +21,14 @@ pub enum UsageError {
     UserName { name: String },
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
+    #[error(
+        "the key holds a Redis collection: change it with a Redis client, or pass --replace to store a string in its place"
+    )]
+    PutOverCollection,
+    #[error(
+        "the input is a list of siblings, as `get` prints it: merge them into one value, and put that with --context"
+    )]
+    PutOfSiblings,
     #[error(transparent)]
     KeyOfTable(#[from] cartwheel_http::BadKey),
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]

@@ -116,7 +116,7 @@ impl View {
         let mut item = of_stored_key(schema, stored).or_else(|| of_stored_partition(schema, stored))?;
         // The partition key comes first, whatever its name.
         let members = schema.key.attributes().filter_map(|attribute| {
-            let object = plain_json(&Item::from([item.remove_entry(&attribute.name)?]));
+            let object = plain_json(&Item::from([item.remove_entry(&attribute.name)?]), &schema.key);
             Some(object.strip_prefix('{')?.strip_suffix('}')?.to_owned())
         });
         Some(joined('{', members, '}'))
@@ -125,8 +125,8 @@ impl View {
     /// The item of a table or a Redis collection, as one line of JSON. `None` for any other value, and for a hash or a
     /// sorted set with a name that is not UTF-8.
     pub fn value_json(&self, value: &[u8], attributes: Option<&Attributes>) -> Option<String> {
-        if self.is_table() {
-            return Some(plain_json(&decode_item(value).ok()?));
+        if let Some(schema) = &self.table {
+            return Some(plain_json(&decode_item(value).ok()?, &schema.key));
         }
         match Collection::decode(value, attributes)? {
             Collection::Hash(fields) => object(fields, |value| bytes_json(&value)),

@@ -1,18 +1,20 @@
 //! Items as plain JSON, without the tags of their types.
 //!
-//! Plain JSON has neither sets nor binary values: a set is written as an array, and binary as a string in base64. They
-//! are read back as a list and a string, except that the schema tells which key attributes are binary.
+//! JSON has neither sets nor binary values, so these are objects with one marked member: `{"$set": […]}` and
+//! `{"$binary": BASE64}`. A map whose only member has the name of a marker is wrapped in `{"$map": …}`. Every item
+//! therefore reads back unchanged. The binary attributes of the primary key need no marker: the schema has their type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use cartwheel_wire::table::{KeyType, TableSchema};
+use cartwheel_wire::table::{KeySchema, KeyType, TableSchema};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::encoding::{check_name, decode_item, write_all, write_text};
 use crate::invalid::Invalid;
+use crate::key::is_key_attribute;
 use crate::number::Number;
 use crate::value::{Item, MAX_ITEM_BYTES, MAX_LEVELS, TYPE_NAMES, Value};
 
@@ -22,10 +24,24 @@ const MAX_JSON_BYTES: usize = 12 * MAX_ITEM_BYTES;
 /// An object whose values are still text, so that their numbers keep all digits.
 type Members<'a> = BTreeMap<String, &'a RawValue>;
 
+const SET: &str = "$set";
+const BINARY: &str = "$binary";
+const MAP: &str = "$map";
+
+/// The only member of a line of an export, and of the output of `aws dynamodb get-item`.
+const ITEM: &str = "Item";
+
 /// An item as one line of plain JSON.
-pub fn plain_json(item: &Item) -> String {
+pub fn plain_json(item: &Item, key: &KeySchema) -> String {
     let mut out = Vec::new();
-    write_map(&mut out, item);
+    write_all(&mut out, b"{}", item, |out, (name, value)| {
+        write_text(out, name);
+        out.push(b':');
+        match value {
+            Value::Binary(bytes) if is_key_attribute(name, key) => write_base64(out, bytes),
+            value => write_value(out, value),
+        }
+    });
     String::from_utf8(out).unwrap_or_default()
 }
 
@@ -37,8 +53,24 @@ fn write_map(out: &mut Vec<u8>, map: &Item) {
     });
 }
 
+fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
+    write_text(out, &BASE64_STANDARD.encode(bytes));
+}
+
+fn write_marked(out: &mut Vec<u8>, marker: &str, write: impl FnOnce(&mut Vec<u8>)) {
+    _ = write!(out, "{{\"{marker}\":");
+    write(out);
+    out.push(b'}');
+}
+
+/// The marker of a map that has no other member.
+fn marker_of<V>(map: &BTreeMap<String, V>) -> Option<(&'static str, &V)> {
+    let (name, value) = map.first_key_value().filter(|_| map.len() == 1)?;
+    [SET, BINARY, MAP].into_iter().find(|marker| marker == name).map(|marker| (marker, value))
+}
+
 fn write_value(out: &mut Vec<u8>, value: &Value) {
-    let write_binary = |out: &mut Vec<u8>, bytes: &Vec<u8>| write_text(out, &BASE64_STANDARD.encode(bytes));
+    let write_binary = |out: &mut Vec<u8>, bytes: &Vec<u8>| write_marked(out, BINARY, |out| write_base64(out, bytes));
     let write_number = |out: &mut Vec<u8>, number: &Number| _ = write!(out, "{number:#}");
     match value {
         Value::String(text) => write_text(out, text),
@@ -46,15 +78,18 @@ fn write_value(out: &mut Vec<u8>, value: &Value) {
         Value::Binary(bytes) => write_binary(out, bytes),
         Value::Bool(flag) => _ = write!(out, "{flag}"),
         Value::Null => out.extend_from_slice(b"null"),
-        Value::StringSet(set) => write_all(out, b"[]", set, |out, text| write_text(out, text)),
-        Value::NumberSet(set) => write_all(out, b"[]", set, write_number),
-        Value::BinarySet(set) => write_all(out, b"[]", set, write_binary),
+        Value::StringSet(set) => {
+            write_marked(out, SET, |out| write_all(out, b"[]", set, |out, text| write_text(out, text)))
+        }
+        Value::NumberSet(set) => write_marked(out, SET, |out| write_all(out, b"[]", set, write_number)),
+        Value::BinarySet(set) => write_marked(out, SET, |out| write_all(out, b"[]", set, write_binary)),
         Value::List(list) => write_all(out, b"[]", list, write_value),
+        Value::Map(map) if marker_of(map).is_some() => write_marked(out, MAP, |out| write_map(out, map)),
         Value::Map(map) => write_map(out, map),
     }
 }
 
-/// Reads an item of a table from plain JSON or from DynamoDB's JSON. Checks what `decode_item` checks.
+/// Reads an item of a table from plain JSON, DynamoDB's JSON or a line of an export. Checks what `decode_item` checks.
 ///
 /// A key attribute is never a map, so it tells the two apart. An item without key attributes is DynamoDB's JSON if each
 /// of its attributes has one type tag.
@@ -62,11 +97,16 @@ pub fn decode_any_item(json: &[u8], schema: &TableSchema) -> Result<Item, Invali
     if json.len() > MAX_JSON_BYTES {
         return Err(too_large());
     }
-    let members: Members = parse(json)?;
+    let members = members_of(json)?;
+    if let (1, Some(item)) = (members.len(), members.get(ITEM))
+        && members_of(item.get().as_bytes()).is_ok_and(|members| members.values().any(|value| has_one_tag(value)))
+    {
+        return decode_typed(item.get().as_bytes());
+    }
     match schema.key.attributes().find_map(|attribute| members.get(&attribute.name)) {
-        Some(key) if key.get().starts_with('{') => return decode_item(json),
+        Some(key) if has_one_tag(key) => return decode_typed(json),
         // A mistake in one tagged value must not turn all attributes into maps.
-        None if members.values().all(|value| has_one_tag(value)) => return decode_item(json),
+        None if members.values().all(|value| has_one_tag(value)) => return decode_typed(json),
         _ => {}
     }
     let mut item = read_map(members, 1, &mut 0)?;
@@ -83,8 +123,31 @@ pub fn decode_any_item(json: &[u8], schema: &TableSchema) -> Result<Item, Invali
     Ok(item)
 }
 
+/// Like `decode_item`, which keeps the last of a repeated member, as DynamoDB does.
+fn decode_typed(json: &[u8]) -> Result<Item, Invalid> {
+    let item = decode_item(json)?;
+    // Each level of an item is a tag and its value.
+    check_no_repeated_member(parse(json)?, 2 * MAX_LEVELS + 1)?;
+    Ok(item)
+}
+
+/// `levels` limits the recursion.
+fn check_no_repeated_member(json: &RawValue, levels: usize) -> Result<(), Invalid> {
+    let text = json.get().as_bytes();
+    let inner: Vec<&RawValue> = match text.first() {
+        Some(b'{') if levels > 0 => members_of(text)?.into_values().collect(),
+        Some(b'[') if levels > 0 => parse(text)?,
+        _ => return Ok(()),
+    };
+    inner.into_iter().try_for_each(|json| check_no_repeated_member(json, levels - 1))
+}
+
+fn members_of(json: &[u8]) -> Result<Members<'_>, Invalid> {
+    Ok(parse::<crate::Members<&RawValue>>(json)?.0)
+}
+
 fn has_one_tag(value: &RawValue) -> bool {
-    let Ok(members) = parse::<Members>(value.get().as_bytes()) else {
+    let Ok(members) = members_of(value.get().as_bytes()) else {
         return false;
     };
     members.len() == 1 && members.keys().all(|tag| TYPE_NAMES.contains(&tag.as_str()))
@@ -121,7 +184,15 @@ fn read_value(json: &RawValue, level: usize, least_size: &mut usize) -> Result<V
         Some(b'"') => Value::String(parse(text)?),
         Some(b't' | b'f') => Value::Bool(parse(text)?),
         Some(b'n') => Value::Null,
-        Some(b'{') => Value::Map(read_map(parse(text)?, level + 1, least_size)?),
+        Some(b'{') => {
+            let members = members_of(text)?;
+            match marker_of(&members).map(|(marker, json)| (marker, json.get().as_bytes())) {
+                Some((SET, elements)) => read_set(elements, least_size)?,
+                Some((BINARY, base64)) => Value::Binary(read_base64(base64)?),
+                Some((_, map)) => Value::Map(read_map(members_of(map)?, level + 1, least_size)?),
+                None => Value::Map(read_map(members, level + 1, least_size)?),
+            }
+        }
         Some(b'[') => {
             let mut list = Vec::new();
             for element in parse::<Vec<&RawValue>>(text)? {
@@ -133,16 +204,53 @@ fn read_value(json: &RawValue, level: usize, least_size: &mut usize) -> Result<V
     })
 }
 
+fn read_base64(json: &[u8]) -> Result<Vec<u8>, Invalid> {
+    let bytes = parse::<String>(json).ok().and_then(|text| BASE64_STANDARD.decode(text).ok());
+    bytes.ok_or_else(|| Invalid::new(format!("{BINARY} takes a string in base64")))
+}
+
+fn read_set(json: &[u8], least_size: &mut usize) -> Result<Value, Invalid> {
+    let bad =
+        || Invalid::new(format!("{SET} takes one or more distinct strings, numbers or binary values of one type"));
+    let elements: Vec<&RawValue> = parse(json).map_err(|_| bad())?;
+    *least_size += elements.len();
+    if *least_size > MAX_ITEM_BYTES {
+        return Err(too_large());
+    }
+    let (mut strings, mut numbers, mut binaries) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for element in &elements {
+        let text = element.get().as_bytes();
+        match text.first() {
+            Some(b'"') => strings.insert(parse::<String>(text)?),
+            Some(b'{') => match marker_of(&members_of(text)?) {
+                Some((BINARY, base64)) => binaries.insert(read_base64(base64.get().as_bytes())?),
+                _ => return Err(bad()),
+            },
+            _ => numbers.insert(element.get().parse::<Number>().map_err(|_| bad())?),
+        };
+    }
+    match elements.len() {
+        0 => Err(bad()),
+        len if len == strings.len() => Ok(Value::StringSet(Vec::from_iter(strings))),
+        len if len == numbers.len() => Ok(Value::NumberSet(Vec::from_iter(numbers))),
+        len if len == binaries.len() => Ok(Value::BinarySet(Vec::from_iter(binaries))),
+        _ => Err(bad()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use cartwheel_wire::table::{KeyAttribute, KeySchema};
+    use cartwheel_wire::table::KeyAttribute;
 
     use super::*;
 
+    fn key() -> KeySchema {
+        KeySchema { partition: KeyAttribute { name: "id".to_owned(), key_type: KeyType::Binary }, sort: None }
+    }
+
     fn read(json: &str) -> Result<Item, Invalid> {
-        let partition = KeyAttribute { name: "id".to_owned(), key_type: KeyType::Binary };
         let schema = TableSchema {
-            key: KeySchema { partition, sort: None },
+            key: key(),
             indexes: Vec::new(),
             ttl: None,
             created_ms: 0,
@@ -161,19 +269,19 @@ mod tests {
         let json = r#"{"a":[true,null,"\"\n",{"b":-1E125}],"id":"/w==","n":1234567890123456789.0123456789012345678}"#;
         let item = read(json).unwrap();
         assert_eq!(item["id"], Value::Binary(vec![0xff]));
-        assert_eq!(plain_json(&item), json);
+        assert_eq!(plain_json(&item, &key()), json);
         assert!(read(r#"{"n":1234567890123456789.01234567890123456789}"#).is_err());
     }
 
     #[test]
     fn type_tags_are_told_from_maps_that_look_alike() {
         for (json, plain) in [
-            (r#"{"id":{"B":"AA=="},"a":{"NS":["2","1"]}}"#, r#"{"a":[1,2],"id":"AA=="}"#),
+            (r#"{"id":{"B":"AA=="},"a":{"NS":["2","1"]}}"#, r#"{"a":{"$set":[1,2]},"id":"AA=="}"#),
             (r#"{"a":{"S":"x"}}"#, r#"{"a":"x"}"#),
             (r#"{"id":"AA==","a":{"S":"x"}}"#, r#"{"a":{"S":"x"},"id":"AA=="}"#),
             (r#"{"a":{"S":"x","XL":"y"}}"#, r#"{"a":{"S":"x","XL":"y"}}"#),
         ] {
-            assert_eq!(plain_json(&read(json).unwrap()), plain);
+            assert_eq!(plain_json(&read(json).unwrap(), &key()), plain);
         }
         assert!(read(r#"{"a":{"S":"x"},"b":{"N":"1,5"}}"#).is_err());
     }
@@ -185,5 +293,34 @@ mod tests {
         assert_eq!(decode_item(&crate::encode_item(&deepest)).unwrap(), deepest);
         assert!(read(&nested(MAX_LEVELS + 1)).is_err() && read(&nested(100_000)).is_err());
         assert_eq!(read(&format!(r#"{{"a":[{}[]]}}"#, "[],".repeat(MAX_ITEM_BYTES / 4))), Err(too_large()));
+    }
+
+    #[test]
+    fn an_item_reads_back_unchanged_from_its_plain_json_and_from_its_line_of_an_export() {
+        let leaves =
+            [r#"{"SS":["a","1"]}"#, r#"{"NS":["1"]}"#, r#"{"BS":["AA==",""]}"#, r#"{"B":"AA=="}"#, r#"{"S":"x"}"#];
+        let mut values = Vec::from(leaves.map(str::to_owned));
+        for _ in 0..2 {
+            for inner in values.clone() {
+                values.push(format!(r#"{{"L":[{inner}]}}"#));
+                values.extend([SET, BINARY, MAP, ITEM, "S"].map(|name| format!(r#"{{"M":{{"{name}":{inner}}}}}"#)));
+            }
+        }
+        for value in values {
+            let typed = format!(r#"{{"id":{{"B":"AQ=="}},"Item":{value}}}"#);
+            let item = decode_item(typed.as_bytes()).unwrap();
+            assert_eq!(read(&plain_json(&item, &key())).as_ref(), Ok(&item), "{typed}");
+            assert_eq!(read(&format!(r#"{{"Item":{typed}}}"#)), Ok(item), "{typed}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_member_and_a_set_of_mixed_types_are_refused() {
+        for json in [r#"{"a":1,"a":2}"#, r#"{"a":{"b":1,"b":2}}"#, r#"{"a":{"M":{"b":{"N":"1"},"b":{"N":"2"}}}}"#] {
+            assert!(read(json).unwrap_err().message.contains("is repeated"), "{json}");
+        }
+        for set in ["[]", "[1,1.0]", r#"[1,"a"]"#, "[[1]]", "1"] {
+            assert!(read(&format!(r#"{{"a":{{"$set":{set}}}}}"#)).is_err(), "{set}");
+        }
     }
 }
