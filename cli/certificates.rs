@@ -60,7 +60,7 @@ impl Authority {
     pub fn open(directory: &Path) -> Result<Self, Failure> {
         let read = |name| {
             let path = directory.join(name);
-            fs::read_to_string(&path).map_err(|cause| Failure::File { action: "read", path, cause })
+            files::read_text(&path).map_err(|cause| Failure::File { action: "read", path, cause })
         };
         let (certificate, path) = (read("ca.crt")?, directory.join("ca.key"));
         let unusable =
@@ -96,7 +96,7 @@ impl Authority {
     /// Adds a certificate to this CA's revocation list, which follows the certificates in `ca.crt`.
     pub fn revoke(&self, file: &Path, directory: &Path) -> Result<(), Failure> {
         let failed = |cause| Failure::File { action: "revoke", path: file.to_owned(), cause };
-        let chain = certificates(&fs::read_to_string(file).map_err(failed)?);
+        let chain = certificates(&files::read_text(file).map_err(failed)?);
         let leaf = chain.first().and_then(|der| parse_x509_certificate(der).ok()).filter(|(_, leaf)| !leaf.is_ca());
         let (_, leaf) = leaf.ok_or_else(|| failed(io::Error::other("it is no certificate of a node or user")))?;
         self.verify(&chain[0]).map_err(|cause| {
@@ -148,7 +148,7 @@ impl Authority {
 
     /// The text of `ca.crt` together with the CAs that an earlier file trusts: a rotation may still need them.
     fn with_trusted(&self, earlier: &Path) -> String {
-        let text = fs::read_to_string(earlier).unwrap_or_default();
+        let text = files::read_text(earlier).unwrap_or_default();
         let (trusted, own) = (certificates(&text), certificates(&self.certificate));
         let others = trusted.iter().filter(|ca| !own.contains(ca)).count();
         if others == 0 {

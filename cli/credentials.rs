@@ -1,6 +1,6 @@
 //! The TLS files and the login of a command.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -9,9 +9,10 @@ use clap::{Args, ValueHint};
 
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
+use crate::files;
 
 /// There is no flag for the password itself: other users of the machine can read a command line.
-const PASSWORD: &str = "CARTWHEEL_PASSWORD";
+pub const PASSWORD: &str = "CARTWHEEL_PASSWORD";
 
 #[derive(Clone, Debug, Args)]
 pub struct Credentials {
@@ -59,18 +60,15 @@ impl Credentials {
         if let Some(path) = &self.password_file {
             return password_in(path);
         }
-        match std::env::var(PASSWORD) {
-            Ok(password) if !password.is_empty() => Ok(Password(password)),
-            _ => prompt(&format!("Password of {user}: ")).ok_or(UsageError::NoPassword.into()),
-        }
+        let password = password_of_variable(PASSWORD).or_else(|| prompt(&format!("Password of {user}: ")));
+        Ok(password.ok_or(UsageError::NoPassword)?)
     }
 }
 
 /// A new password: typed twice on a terminal, or else the first line of standard input.
 pub fn new_password(user: &str) -> Result<Password, UsageError> {
     if !io::stdin().is_terminal() {
-        let line = io::stdin().lines().next().and_then(Result::ok);
-        return line.map(Password).ok_or(UsageError::NoNewPassword);
+        return first_line(io::stdin()).ok().flatten().ok_or(UsageError::NoNewPassword);
     }
     let first = prompt(&format!("New password of {user}: ")).ok_or(UsageError::NoNewPassword)?;
     prompt("Again: ").filter(|again| *again == first).ok_or(UsageError::PasswordsDiffer)
@@ -84,6 +82,28 @@ pub fn prompt(text: &str) -> Option<Password> {
 /// The password in the first line of a file.
 pub fn password_in(path: &Path) -> Result<Password, Failure> {
     let unreadable = |cause| Failure::File { action: "read", path: path.to_owned(), cause };
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
-    Ok(Password(text.lines().next().unwrap_or_default().to_owned()))
+    let password = std::fs::File::open(path).and_then(first_line).map_err(unreadable)?;
+    Ok(password.unwrap_or(Password(String::new())))
+}
+
+/// The password in an environment variable, which is often filled from a file; `None` if it is empty.
+pub fn password_of_variable(name: &str) -> Option<Password> {
+    first_line(std::env::var(name).ok()?.as_bytes()).ok()?
+}
+
+fn first_line(source: impl io::Read) -> io::Result<Option<Password>> {
+    Ok(files::decoded(source).lines().next().transpose()?.map(Password))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_byte_order_mark_nor_a_line_break_is_a_part_of_a_password() {
+        let utf_16 = Vec::from_iter("\u{feff}pé \r\n".encode_utf16().flat_map(u16::to_le_bytes));
+        for saved in ["pé ".as_bytes(), "pé \n".as_bytes(), "\u{feff}pé \r\n".as_bytes(), &utf_16] {
+            assert_eq!(first_line(saved).unwrap().unwrap().0, "pé ");
+        }
+    }
 }

@@ -1,12 +1,21 @@
-//! Atomic replacement of files that only their owner may read.
+//! Text files as editors save them, and the atomic replacement of files that only their owner may read.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
+
+/// The text of a file or a stream in UTF-8, without its byte order mark.
+pub fn decoded(source: impl Read) -> impl BufRead {
+    BufReader::new(encoding_rs_io::DecodeReaderBytes::new(source))
+}
+
+pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
+    io::read_to_string(decoded(File::open(path)?))
+}
 
 /// Replaces a file atomically with this text.
 pub fn replace(path: &Path, text: &str) -> io::Result<()> {

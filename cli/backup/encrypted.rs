@@ -4,7 +4,7 @@
 //! and content, under the secret key: nobody else can forge a manifest, or give an old one a newer name.
 
 use std::cell::Cell;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -45,7 +45,7 @@ pub fn create_key(path: &Path) -> io::Result<()> {
 
 impl Encrypted {
     pub fn open(storage: Rc<dyn Storage>, key_file: &Path) -> io::Result<Self> {
-        let text = fs::read_to_string(key_file)?;
+        let text = crate::files::read_text(key_file)?;
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
         let identity: Option<pq::Identity> = <[&str; 1]>::try_from(lines).ok().and_then(|[line]| line.parse().ok());

@@ -24,6 +24,7 @@ impl S3 {
         let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         let store =
             AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(once).with_http_connector(PatientConnector);
+        let store = with_trimmed_values(store)?;
         check_names(&store)?;
         Ok(Self(PrefixStore::new(store.build().map_err(plain)?, Path::parse(prefix).map_err(io::Error::other)?)))
     }
@@ -65,6 +66,26 @@ fn plain(error: object_store::Error) -> io::Error {
     io::Error::new(io::Error::from(error).kind(), cause)
 }
 
+/// Removes the line break and the byte order mark that a variable has if it was filled from a file.
+fn with_trimmed_values(mut store: AmazonS3Builder) -> io::Result<AmazonS3Builder> {
+    for (key, variable) in [
+        (AmazonS3ConfigKey::AccessKeyId, "AWS_ACCESS_KEY_ID"),
+        (AmazonS3ConfigKey::SecretAccessKey, "AWS_SECRET_ACCESS_KEY"),
+        (AmazonS3ConfigKey::Token, "AWS_SESSION_TOKEN"),
+        (AmazonS3ConfigKey::Region, "AWS_REGION"),
+        (AmazonS3ConfigKey::Endpoint, "AWS_ENDPOINT"),
+        (AmazonS3ConfigKey::S3Endpoint, "AWS_ENDPOINT_URL_S3"),
+    ] {
+        let Some(value) = store.get_config_value(&key) else { continue };
+        let value = io::read_to_string(crate::files::decoded(value.as_bytes()))?;
+        if value.trim().contains(char::is_control) {
+            return Err(io::Error::other(format!("{variable} has a line break or a control character: give one line")));
+        }
+        store = store.with_config(key, value.trim());
+    }
+    Ok(store)
+}
+
 /// Refuses an endpoint, bucket or region that makes an invalid URL: object_store 0.14.2 panics when it signs one.
 fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
     let is_made_of = |text: &str, signs: &str| {
@@ -91,4 +112,17 @@ fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
         return Err(io::Error::other("the bucket and AWS_REGION must be names of letters, digits, '-', '.' and '_'"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_loses_the_line_break_of_its_file_and_a_key_of_two_lines_is_refused_by_name() {
+        let trimmed = |key| with_trimmed_values(AmazonS3Builder::new().with_access_key_id(key));
+        let store = trimmed("\u{feff}dummy\r\n").unwrap();
+        assert_eq!(store.get_config_value(&AmazonS3ConfigKey::AccessKeyId).unwrap(), "dummy");
+        assert!(trimmed("dummy\nother").unwrap_err().to_string().starts_with("AWS_ACCESS_KEY_ID has a line break"));
+    }
 }

@@ -93,7 +93,7 @@ impl Watch {
 }
 
 pub(super) fn stored_cursor(path: &Path) -> io::Result<Bytes> {
-    match std::fs::read_to_string(path) {
+    match crate::files::read_text(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Bytes::new()),
         text => tokens::from_base64(&text?).map_err(io::Error::other),
     }

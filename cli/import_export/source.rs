@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use super::lines::Lines;
 use super::table_lines::GzipFiles;
 use super::tree::{self, FoundFile, NotAFile};
 use super::{Item, ItemValue, Named, Outcome, Position, STANDARD_STREAM, Shape};
+use crate::files;
 use crate::output;
 
 const READ_AHEAD: usize = 16;
@@ -103,7 +104,7 @@ impl Source {
 
     fn lines(&self, path: &Path) -> Result<FileLines, StartError> {
         let is_gzip = self.table.is_some() && path.is_dir() || super::is_gzip(path) && !is_plain_text(path);
-        let text = if is_gzip { Box::new(BufReader::new(GzipFiles::open(path)?)) } else { open(path)? };
+        let text = if is_gzip { Box::new(files::decoded(GzipFiles::open(path)?)) } else { open(path)? };
         let mut lines = Lines::new(text, self.prefix.clone());
         lines.table.clone_from(&self.table);
         match &self.after {
@@ -202,13 +203,13 @@ fn is_plain_text(path: &Path) -> bool {
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {
     if path.as_os_str() == STANDARD_STREAM {
-        return Ok(Box::new(BufReader::new(io::stdin())));
+        return Ok(Box::new(files::decoded(io::stdin())));
     }
     let file = File::open(path)?;
     if file.metadata()?.is_dir() {
         Err(io::Error::other(OtherShape::Directory))
     } else {
-        Ok(Box::new(BufReader::new(file)))
+        Ok(Box::new(files::decoded(file)))
     }
 }
 

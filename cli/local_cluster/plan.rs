@@ -192,7 +192,7 @@ fn name(id: u8) -> String {
 /// The client port of the first node, derived from the configuration of a running node.
 fn first_port(data: &Path, running: u8) -> Option<u16> {
     let config = data.join(name(running)).join("config.toml");
-    let config = Config::from_toml(&std::fs::read_to_string(config).ok()?).ok()?;
+    let config = Config::from_toml(&crate::files::read_text(config).ok()?).ok()?;
     let (_, port) = config.client_address().rsplit_once(':')?;
     port.parse::<u16>().ok()?.checked_sub(PORT_STEP * u16::from(running - 1))
 }

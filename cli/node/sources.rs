@@ -93,7 +93,7 @@ impl Sources {
     }
 
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigurationError> {
-        let text = std::fs::read_to_string(path).map_err(|cause| {
+        let text = crate::files::read_text(path).map_err(|cause| {
             let path = path.to_owned();
             ConfigurationError::Unreadable { path, cause }
         })?;
@@ -119,7 +119,8 @@ impl Sources {
     ) -> Result<(), ConfigurationError> {
         for (name, text) in variables {
             if let Some(key) = setting_of(&name) {
-                self.setting(&format!("{name} in the environment"), &key, &text)?;
+                // A variable that was filled from a file ends with a line break.
+                self.setting(&format!("{name} in the environment"), &key, text.trim_end_matches(['\r', '\n']))?;
             }
         }
         Ok(())
@@ -176,7 +177,7 @@ impl Sources {
         let secret = if self.has("cluster.secret") {
             Err("cluster.secret is set too: remove one of them".to_owned())
         } else {
-            std::fs::read_to_string(&path).map_err(|cause| cause.to_string())
+            crate::files::read_text(&path).map_err(|cause| cause.to_string())
         };
         let key = "cluster.secret_file".to_owned();
         let secret = secret.map_err(|cause| ConfigError::File { key, path, cause })?;

@@ -67,7 +67,11 @@ impl TlsFiles {
 
 fn read(paths: &TlsSection) -> Result<TlsPem, TlsFilesError> {
     let read = |key, path: &String| {
-        std::fs::read(path).map_err(|cause| TlsFilesError::Unreadable { key, path: path.clone(), cause })
+        crate::files::read_text(path).map(String::into_bytes).map_err(|cause| TlsFilesError::Unreadable {
+            key,
+            path: path.clone(),
+            cause,
+        })
     };
     Ok(TlsPem {
         ca: read("tls.ca", &paths.ca)?,

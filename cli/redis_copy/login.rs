@@ -1,7 +1,7 @@
 //! The URL, the password and the TLS files of a Redis server.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use cartwheel_client::rustls;
 use clap::{Args, ValueHint};
@@ -60,10 +60,8 @@ impl Login {
         if let Some(path) = &self.redis_password_file {
             return Ok(Some(credentials::password_in(path)?.0));
         }
-        if let Ok(password) = env::var(PASSWORD)
-            && !password.is_empty()
-        {
-            return Ok(Some(password));
+        if let Some(password) = credentials::password_of_variable(PASSWORD) {
+            return Ok(Some(password.0));
         }
         // Without a password the library would ignore the user, and connect as `default`.
         if user.is_none() {

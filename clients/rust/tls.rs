@@ -54,7 +54,7 @@ impl Tls {
     /// writes such a directory.
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Self, TlsError> {
         let [ca, certificate, key] = ["ca.crt", "client.crt", "client.key"].map(|name| directory.as_ref().join(name));
-        let read = |path: PathBuf| std::fs::read(&path).map_err(|source| TlsError::File { path, source });
+        let read = |path: PathBuf| read_pem(&path).map_err(|source| TlsError::File { path, source });
         if certificate.exists() || key.exists() {
             Self::from_pem(&read(ca)?, Some((&read(certificate)?, &read(key)?)))
         } else {
@@ -110,6 +110,13 @@ impl Connect for Tls {
             Ok(Streams { read: Box::new(read), write: Box::new(write) })
         })
     }
+}
+
+/// Reads a file, which an editor may have saved with a byte order mark.
+pub(crate) fn read_pem(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let mut pem = Vec::new();
+    io::copy(&mut encoding_rs_io::DecodeReaderBytes::new(std::fs::File::open(path)?), &mut pem)?;
+    Ok(pem)
 }
 
 fn certificates(part: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {

@@ -37,8 +37,9 @@ impl ClientBuilder {
         for option in query.split('&').filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
             let value = decoded(value)?;
-            let read =
-                || std::fs::read(&value).map(Some).map_err(|cause| invalid(format!("can't read {value}: {cause}")));
+            let read = || {
+                crate::tls::read_pem(&value).map(Some).map_err(|cause| invalid(format!("can't read {value}: {cause}")))
+            };
             match (name, &*value) {
                 ("ca", _) => ca = read()?,
                 ("cert", _) => certificate = read()?,

@@ -95,6 +95,14 @@ pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<
     response
 }
 
+/// JSON as an editor may have saved it, in UTF-8 and without a byte order mark.
+pub fn decoded(json: &[u8]) -> Vec<u8> {
+    let mut text = Vec::with_capacity(json.len());
+    // Neither side can fail: both are in memory.
+    let _ = std::io::copy(&mut encoding_rs_io::DecodeReaderBytes::new(json), &mut text);
+    text
+}
+
 pub fn to_json(value: &impl serde::Serialize) -> Bytes {
     // No type of the API has a map whose keys are not text, so encoding can't fail.
     serde_json::to_vec(value).unwrap_or_default().into()

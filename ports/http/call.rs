@@ -71,7 +71,8 @@ impl Call<'_> {
                 "set Content-Type: application/json",
             ));
         }
-        self.bytes(len_max).await
+        let text = body::decoded(&self.bytes(len_max).await?);
+        Ok(self.caller.account().hold(text.len()).attach_to(text.into()))
     }
 
     /// The JSON object in the body.

@@ -147,7 +147,7 @@ impl View {
         };
         let bad = |cause: String| BadKey::new(&schema.key, &cause);
         let no_item = |invalid| bad(format!("a value is an item in plain JSON or DynamoDB JSON ({invalid})"));
-        let mut item = decode_any_item(json, schema).map_err(no_item)?;
+        let mut item = decode_any_item(&crate::body::decoded(json), schema).map_err(no_item)?;
         if let Some(key) = key {
             let given = of_stored_key(schema, key);
             for (name, value) in given.ok_or_else(|| bad(format!("no item has the key {}", quoted(key))))? {

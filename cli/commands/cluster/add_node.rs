@@ -84,7 +84,7 @@ impl AddNode {
         sources.file(&path)?;
         let path = path.with_file_name("cluster.secret");
         let secret: io::Result<_> =
-            sources.text_of("cluster", "secret").map_or_else(|| std::fs::read_to_string(&path), Ok);
+            sources.text_of("cluster", "secret").map_or_else(|| crate::files::read_text(&path), Ok);
         Ok((sources.load()?, secret.map_err(|cause| Failure::File { action: "read", path, cause })?))
     }
 }
