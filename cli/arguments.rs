@@ -44,6 +44,12 @@ impl Arguments {
             }
             Err(error) => explain_fixed_option(error).exit(),
         };
+        let mut known = vec![crate::credentials::PASSWORD.to_owned()];
+        add_variables(&Self::command(), &mut known);
+        let names = crate::node::sources::variables().map(|(name, _)| name);
+        if let Err(near_miss) = crate::variables::check(names, &known) {
+            clap::Error::raw(ErrorKind::UnknownArgument, format!("{near_miss}\n")).exit();
+        }
         let arguments = Self::from_arg_matches_mut(&mut matches);
         arguments.unwrap_or_else(|error| error.format(&mut command).exit())
     }
@@ -74,6 +80,14 @@ fn explain_fixed_option(error: clap::Error) -> clap::Error {
          keys with\n  `cartwheel export` and `cartwheel import`.\n"
     );
     clap::Error::raw(ErrorKind::UnknownArgument, message)
+}
+
+/// Collects the environment variables of a command and its subcommands.
+fn add_variables(command: &Words, known: &mut Vec<String>) {
+    known.extend(command.get_arguments().filter_map(|arg| Some(arg.get_env()?.to_str()?.to_owned())));
+    for subcommand in command.get_subcommands() {
+        add_variables(subcommand, known);
+    }
 }
 
 /// Treats an empty variable as unset: clap would parse the empty text as an address or a path.

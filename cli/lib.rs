@@ -37,6 +37,7 @@ mod request_options;
 mod survey;
 mod times;
 mod tokens;
+mod variables;
 mod walk_error;
 mod whole_number;
 

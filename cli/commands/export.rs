@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket as Policy;
@@ -12,6 +12,7 @@ use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, ItemValue, Named, Outcome, Place, Placed, Progress,
@@ -33,7 +34,8 @@ pub struct Export {
     bucket: String,
     /// Directory, file of JSON lines, or `-` for JSON lines on standard output
     path: PathBuf,
-    /// Format of the export [default: JSON lines for `-`, *.jsonl, *.ndjson and, with gzip, *.gz, else a tree]
+    /// Format of the export [default: JSON lines for `-`, *.jsonl, *.ndjson and, with gzip, *.gz; a tree
+    /// for a name without an extension]
     #[arg(long, value_enum)]
     format: Option<Shape>,
     /// Number of requests in flight
@@ -44,6 +46,14 @@ pub struct Export {
     #[arg(long, value_name = "NUMBER", default_value_t = FAILURES_MAX,
           value_parser = whole_number::from::<u64>(1))]
     failures_max: u64,
+}
+
+/// Whether a new path ends like `out.csv`, and unlike `out.2027-01-05` or `out.csv/`.
+fn looks_like_a_file(path: &Path) -> bool {
+    let text = path.to_string_lossy();
+    let has_extension =
+        text.rsplit_once('.').is_some_and(|(_, end)| end.bytes().all(|byte| byte.is_ascii_alphabetic()));
+    has_extension && path.extension().is_some() && !path.exists()
 }
 
 impl Export {
@@ -72,6 +82,9 @@ impl Export {
         let r = policy.r.without_zones(policy.n);
         let bucket = client.bucket(&self.bucket);
         let shape = if policy.table.is_some() { Shape::of_table(self.format, "")? } else { self.shape() };
+        if self.format.is_none() && shape == Shape::Tree && looks_like_a_file(&self.path) {
+            return Err(UsageError::FileOrTree { path: self.path.display().to_string() }.into());
+        }
         let mut sink = Sink::open(&self.path, shape)?;
         let mut progress = Progress::start(self.failures_max, || None);
         let ended = self.export_to(&mut sink, (&bucket, &policy), &mut progress).await;

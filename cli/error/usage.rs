@@ -33,6 +33,10 @@ pub enum UsageError {
     KeyOfTable(#[from] cartwheel_http::BadKey),
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
+    #[error(
+        "an export is JSON lines or a directory, and {path} names neither: use *.jsonl, or write {path}/ for a directory"
+    )]
+    FileOrTree { path: String },
     #[error("the bucket is a DynamoDB table, whose items are JSON lines: leave out --format and --prefix")]
     KeysOfTable,
     #[error("{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one")]

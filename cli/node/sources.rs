@@ -59,6 +59,8 @@ pub enum ConfigurationError {
     /// A setting fails validation.
     #[error("{origin}: {cause}")]
     Refused { origin: String, cause: Box<ConfigError> },
+    #[error(transparent)]
+    Variable(#[from] crate::variables::NearMiss),
     #[error("can't merge the configuration layers: {0}")]
     Layers(#[from] config::ConfigError),
 }
@@ -117,7 +119,9 @@ impl Sources {
         &mut self,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), ConfigurationError> {
+        let settings = crate::variables::of_settings();
         for (name, text) in variables {
+            crate::variables::check([name.clone()], &settings)?;
             if let Some(key) = setting_of(&name) {
                 // A variable that was filled from a file ends with a line break.
                 self.setting(&format!("{name} in the environment"), &key, text.trim_end_matches(['\r', '\n']))?;

@@ -37,6 +37,11 @@ pub use text_settings::settings_of_extension;
 /// Every setting with its default, its unit and its reason.
 pub const DEFAULT_TOML: &str = include_str!("../../config/default.toml");
 
+/// The names of all settings, such as `memory.budget`.
+pub fn setting_names() -> impl Iterator<Item = &'static str> {
+    rules::RULES.into_iter().map(|(name, _)| name)
+}
+
 impl Config {
     /// Parses the text of a configuration file. Omitted settings get their defaults.
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
