@@ -45,6 +45,7 @@ mod watch;
 
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
+use nix::sys::stat::{Mode, umask};
 
 use crate::arguments::Arguments;
 use crate::connection::{OnCluster, Target};
@@ -98,6 +99,12 @@ pub enum Command {
 
 pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failure> {
     let format = arguments.output;
+    // Stores, exports and cursors hold users' data, so no file of this process is for other users. The command of a lock
+    // is another program, and keeps its caller's mask.
+    if !matches!(arguments.command, Command::Lock(_)) {
+        let others = Mode::S_IRWXG | Mode::S_IRWXO;
+        umask(umask(others) | others);
+    }
     match arguments.command {
         Command::Serve(command) => command.run(format, extensions),
         Command::Dev(command) => command.run(format),

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -77,12 +77,28 @@ pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
     if let Some(file) = foreign_file(path).map_err(failed)? {
         return Err(OpenError::NotAStore { path: path.to_owned(), file });
     }
+    restrict_to_owner(path).map_err(failed)?;
     if !holds_store(path) {
         // The mark is durable before the store exists, since a store without a mark counts as one of cluster version 1.
         File::create(path.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min))).map_err(failed)?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(failed)?;
     }
     Ok(lock)
+}
+
+/// Takes all access from other users, to the directory and to the files that it has.
+fn restrict_to_owner(directory: &Path) -> io::Result<()> {
+    let entries = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
+    for path in entries.chain([directory.to_owned()]) {
+        if let Ok(found) = fs::symlink_metadata(&path)
+            && !found.is_symlink()
+            && found.permissions().mode() & 0o077 != 0
+        {
+            // The root of a volume may belong to another user. The files in it are ours, and their modes protect them.
+            let _ = fs::set_permissions(&path, fs::Permissions::from_mode(found.permissions().mode() & !0o077));
+        }
+    }
+    Ok(())
 }
 
 /// Creates a directory and syncs every changed parent directory. Otherwise a power cut could lose the new directory,
@@ -216,5 +232,17 @@ mod tests {
         let path = root.path().join("data/node-1");
         take(&path).unwrap();
         assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o077, 0);
+    }
+
+    #[test]
+    fn a_directory_that_existed_before_is_closed_to_other_users_with_its_files() {
+        let place = tempfile::tempdir().unwrap();
+        let paths = [place.path().join("LOG"), place.path().to_owned()];
+        File::create(&paths[0]).unwrap();
+        for path in &paths {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let _lock = take(place.path()).unwrap();
+        assert_eq!(paths.map(|path| fs::metadata(path).unwrap().permissions().mode() & 0o777), [0o700; 2]);
     }
 }
