@@ -1,7 +1,5 @@
 //! The HTTP requests and responses of the DynamoDB API.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel_actors::runtime::{Runtime, SharedStats};
@@ -11,11 +9,10 @@ use cartwheel_http::body::{self, Response};
 use cartwheel_http::{HttpServer, ListenError, Peer, Service};
 use futures::future::LocalBoxFuture;
 use hyper::body::Incoming;
-use hyper::header::{CONNECTION, DATE, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, StatusCode};
+use hyper::{Method, StatusCode};
 
-use crate::authentication::{BODY_LEN_MAX, authenticate};
+use crate::authentication::authenticate;
 use crate::invocation::{Invocation, RefusedAttempts};
 use crate::moved_entries::MovedEntries;
 use crate::session::Session;
@@ -58,25 +55,21 @@ struct Port {
 }
 
 impl Service for Port {
-    fn respond<'a>(&'a self, peer: &'a Peer, request: Request<Incoming>) -> LocalBoxFuture<'a, Response> {
+    fn respond<'a>(&'a self, peer: &'a Peer, head: Parts, body: &'a mut Incoming) -> LocalBoxFuture<'a, Response> {
         Box::pin(async move {
-            let (head, mut body) = request.into_parts();
             if asks_for_an_account(&head) {
-                let response = body::response(StatusCode::BAD_REQUEST, "text/xml", NO_ACCOUNTS);
-                return after_refusal(response, &mut body).await;
+                return body::response(StatusCode::BAD_REQUEST, "text/xml", NO_ACCOUNTS);
             }
             // Signatures are verified only for `POST /` without a query, so no other request may reach an operation.
             if head.method != Method::POST || head.uri.path() != "/" || head.uri.query().is_some() {
                 return self.probe(&head);
             }
-            let (caller, reply) = match authenticate(&self.gateway, peer, &head, &mut body).await {
+            let (caller, reply) = match authenticate(&self.gateway, peer, &head, body).await {
                 Ok((caller, body)) => (Some(caller.clone()), self.call(peer, caller, &head, &body).await),
                 Err(error) => (None, Err(error)),
             };
             self.count(operation_of(&head), reply.as_ref().err());
-            let is_read = caller.is_some();
-            let response = self.response(caller, reply);
-            if is_read { response } else { after_refusal(response, &mut body).await }
+            self.response(caller, reply)
         })
     }
 }
@@ -135,21 +128,8 @@ impl Port {
         let headers = response.headers_mut();
         headers.insert("x-amz-crc32", checksum.into());
         headers.insert("x-amzn-requestid", xxhash_rust::xxh3::xxh3_64(&self.gateway.request_id().0).into());
-        // An SDK corrects its clock by the date of a refusal.
-        if status != StatusCode::OK {
-            let date = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(self.gateway.time().0));
-            headers.extend(HeaderValue::try_from(date).map(|date| (DATE, date)));
-        }
         response
     }
-}
-
-/// A refused request may leave its body unread, and the connection can't be reused before that is consumed.
-async fn after_refusal(mut response: Response, unread: &mut Incoming) -> Response {
-    if !body::discard(unread, 2 * BODY_LEN_MAX).await {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    response
 }
 
 /// Whether the request is signed for STS or IAM. Neither has a target, which spares other requests the parsing.

@@ -19,7 +19,9 @@ type ResponseBody = Either<Full<Bytes>, StreamBody<Frames>>;
 type Frames = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest wait for the rest of a refused body, and the most bytes of it. Beyond these, the connection is closed.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
+const DISCARD_LEN_MAX: u64 = 1024 * 1024;
 
 /// Reads a body of at most `limit` bytes. Its bytes count for the account from their arrival until they are dropped.
 pub async fn read(account: &Arc<Account>, body: &mut Incoming, limit: usize) -> Result<Bytes, Problem> {
@@ -60,12 +62,14 @@ async fn collect(account: &Arc<Account>, body: &mut Incoming, limit: usize) -> R
     Ok(held.attach_to(bytes.into_boxed_slice().into()))
 }
 
-/// Skips the rest of a refused body, and returns whether it has ended within `limit` bytes and a few seconds. Most
-/// clients read no response before they have sent their whole request.
-pub async fn discard(body: &mut Incoming, limit: usize) -> bool {
+/// Skips the rest of a body, and returns whether it has ended soon, so that the connection can be reused.
+pub(crate) async fn discard(body: &mut Incoming) -> bool {
+    if body.is_end_stream() {
+        return true;
+    }
     let skip = async {
         let mut len = 0;
-        while body.size_hint().lower().saturating_add(len) <= limit as u64 {
+        while body.size_hint().lower().saturating_add(len) <= DISCARD_LEN_MAX {
             match body.frame().await {
                 Some(Ok(frame)) => len += frame.data_ref().map_or(0, Bytes::len) as u64,
                 Some(Err(_)) => return false,
@@ -89,7 +93,7 @@ pub fn whole(body: Bytes) -> ResponseBody {
 pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(whole(body.into()));
     *response.status_mut() = status;
-    // The response to a get has seven headers, one more than fit by default.
+    // The response to a get has more headers than fit by default.
     response.headers_mut().reserve(8);
     response.headers_mut().insert(hyper::header::CONTENT_TYPE, hyper::header::HeaderValue::from_static(content_type));
     response

@@ -27,7 +27,7 @@ pub struct Call<'a> {
     pub caller: Caller,
     pub has_left: &'a dyn Fn() -> bool,
     pub head: Parts,
-    pub body: Option<Incoming>,
+    pub body: Option<&'a mut Incoming>,
     /// The parameters of the path, percent-decoded; empty if the route has none. `key` is the rest of the path.
     pub bucket: String,
     pub key: Bytes,
@@ -56,7 +56,7 @@ impl Call<'_> {
 
     pub async fn bytes(&mut self, limit: usize) -> Result<Bytes, Problem> {
         match self.body.take() {
-            Some(mut body) => body::read(self.caller.account(), &mut body, limit).await,
+            Some(body) => body::read(self.caller.account(), body, limit).await,
             None => Ok(Bytes::new()),
         }
     }

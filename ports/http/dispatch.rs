@@ -14,7 +14,8 @@ use hyper::body::Incoming;
 use hyper::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::{HeaderMap, Method, Request, StatusCode};
+use hyper::http::request::Parts;
+use hyper::{HeaderMap, Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
 use crate::body::Response;
@@ -48,8 +49,8 @@ impl Peer {
     }
 }
 
-pub async fn respond(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Response {
-    let mut response = dispatch(shared, peer, request).await.unwrap_or_else(Problem::into_response);
+pub async fn respond(shared: &Shared, peer: &Peer, head: Parts, body: &mut Incoming) -> Response {
+    let mut response = dispatch(shared, peer, head, body).await.unwrap_or_else(Problem::into_response);
     let headers = response.headers_mut();
     headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(SANDBOX));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -57,12 +58,11 @@ pub async fn respond(shared: &Shared, peer: &Peer, request: Request<Incoming>) -
     response
 }
 
-async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Result<Response, Problem> {
+async fn dispatch(shared: &Shared, peer: &Peer, head: Parts, body: &mut Incoming) -> Result<Response, Problem> {
     let is_plaintext = peer.security == Security::Plaintext;
     if is_plaintext && shared.tls.as_ref().is_some_and(|tls| !tls.accepts_plaintext()) {
         return Err(RequestError::TlsRequired.into());
     }
-    let (head, body) = request.into_parts();
     if head.headers.contains_key("x-amz-target") {
         let detail = "this is the HTTP port: the DynamoDB API has the port of listen.dynamodb";
         return Err(Problem::new(StatusCode::NOT_FOUND, "UnknownPath", detail));

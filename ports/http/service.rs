@@ -7,15 +7,15 @@ use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::HasClosed;
 use cartwheel_actors::runtime::tls::Security;
 use futures::future::LocalBoxFuture;
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
+use hyper::http::request::Parts;
 
 use crate::body::Response;
 
 /// Answers all requests of a port. The server provides the connections, with their limits, timeouts and TLS.
 pub trait Service: Send + Sync {
-    fn respond<'a>(&'a self, peer: &'a Peer, request: Request<Incoming>) -> LocalBoxFuture<'a, Response>;
+    fn respond<'a>(&'a self, peer: &'a Peer, head: Parts, body: &'a mut Incoming) -> LocalBoxFuture<'a, Response>;
 }
 
 /// The other end of a connection.

@@ -70,7 +70,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         |content_type: &str| Box::new(Attributes { content_type: content_type.to_owned(), metadata: Vec::new() });
     let attributes = call.header("content-type")?.map(attributes);
     let mut value = match body {
-        Some(mut body) => crate::body::read(call.caller.account(), &mut body, VALUE_LEN_CEILING as usize).await?,
+        Some(body) => crate::body::read(call.caller.account(), body, VALUE_LEN_CEILING as usize).await?,
         None => Bytes::new(),
     };
     if bucket.table.is_some() {
