@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{List, Scan, Scanned};
+use cartwheel::message::client::{ErrorKind, List, RequestError, Scan, Scanned};
 use futures::future::try_join_all;
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
@@ -48,6 +48,8 @@ struct ListQuery {
     delimiter: String,
     /// Read the values of the keys too, at most 32 MiB for a page.
     values: bool,
+    /// Return a page even if too few owners of some partitions reply, and name those in `incomplete`.
+    partial: bool,
     /// The format of the values.
     format: Format,
     /// The encoding of prefix, start, end and delimiter, for bytes that are not UTF-8.
@@ -71,7 +73,7 @@ struct Page {
     prefixes: Option<Vec<JsonKey>>,
     /// The cursor of the next page; null on the last page.
     next: Option<String>,
-    /// The partitions for which too few owners replied: their keys may be missing.
+    /// With `partial`, the partitions for which too few owners replied: their keys may be missing.
     incomplete: Vec<u16>,
 }
 
@@ -111,6 +113,13 @@ async fn list(call: Call<'_>) -> Result<Response, Problem> {
     let bucket = call.gateway.bucket(&call.bucket, 0).await?;
     let view = query.format.view(&bucket);
     let Scanned { keys, prefixes, next, incomplete } = page(&call, &query, &bucket).await?;
+    if !incomplete.is_empty() && !query.partial {
+        let message = format!(
+            "too few owners of {} partitions replied, so keys may be missing: retry, or set partial=true",
+            incomplete.len()
+        );
+        return Err(RequestError::Other { kind: ErrorKind::Retry, message }.into());
+    }
     let (keys, values) = if query.values {
         let (keys, values) = with_values(&call, &keys, view.as_ref()).await?;
         (keys, Some(values))
