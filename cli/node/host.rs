@@ -143,16 +143,15 @@ fn raised(soft: u64, hard: u64) -> u64 {
         .unwrap_or(soft)
 }
 
-/// Mount points of cgroup v2 and v1.
+/// The mount point of the cgroups.
 const GROUPS: &str = "/sys/fs/cgroup";
-const OLD_GROUPS: &str = "/sys/fs/cgroup/memory";
 
 /// The machine's memory in bytes, or the container's memory limit if that limit is lower.
 pub fn present_memory() -> Result<u64, ServeError> {
     let machine = total(&fs::read_to_string("/proc/meminfo")?);
     let machine = machine.ok_or_else(|| io::Error::other("/proc/meminfo has no MemTotal"))?;
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    Ok(limits(&groups).fold(machine, u64::min))
+    Ok(limits(Path::new(GROUPS), &groups).into_iter().fold(machine, u64::min))
 }
 
 /// The total in `/proc/meminfo`.
@@ -163,24 +162,24 @@ fn total(info: &str) -> Option<u64> {
 }
 
 /// The memory limits of this process's cgroups and their ancestors. `groups` has `id:controllers:path` lines.
-fn limits(groups: &str) -> impl Iterator<Item = u64> {
-    let groups = groups.lines().filter_map(|line| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        match controllers {
-            "" => Some((GROUPS, "memory.max", path)),
-            "memory" => Some((OLD_GROUPS, "memory.limit_in_bytes", path)),
-            _ => None,
+fn limits(mount: &Path, groups: &str) -> Vec<u64> {
+    let mut limits = Vec::new();
+    for line in groups.lines() {
+        let (root, files, path): (_, &[&str], _) = match Vec::from_iter(line.splitn(3, ':'))[..] {
+            // Above `memory.high`, the kernel throttles the process until it is as good as dead.
+            [_, "", path] => (mount.to_owned(), &["memory.max", "memory.high"], path),
+            [_, "memory", path] => (mount.join("memory"), &["memory.limit_in_bytes"], path),
+            _ => continue,
+        };
+        for group in Path::new(path.trim_start_matches('/')).ancestors() {
+            for file in files {
+                // "max" does not parse as a number: it means no limit.
+                let limit = fs::read_to_string(root.join(group).join(file)).unwrap_or_default();
+                limits.extend(limit.trim().parse::<u64>());
+            }
         }
-    });
-    groups.flat_map(|(root, file, path)| {
-        let around = Path::new(path).ancestors();
-        // "max" does not parse as a number: it means no limit.
-        around.filter_map(move |group| {
-            let group = group.strip_prefix("/").unwrap_or(group);
-            let limit = fs::read_to_string(Path::new(root).join(group).join(file));
-            limit.ok()?.trim().parse().ok()
-        })
-    })
+    }
+    limits
 }
 
 #[cfg(test)]
@@ -197,5 +196,15 @@ mod tests {
     #[test]
     fn this_machine_has_memory() {
         assert!(present_memory().unwrap() > 1 << 20);
+    }
+
+    #[test]
+    fn the_soft_and_the_hard_limit_of_every_enclosing_group_count() {
+        let mount = tempfile::tempdir().unwrap();
+        fs::create_dir_all(mount.path().join("a/b")).unwrap();
+        for (file, limit) in [("a/memory.max", "900\n"), ("a/b/memory.max", "max\n"), ("a/b/memory.high", "700\n")] {
+            fs::write(mount.path().join(file), limit).unwrap();
+        }
+        assert_eq!(limits(mount.path(), "0::/a/b\n"), [700, 900]);
     }
 }

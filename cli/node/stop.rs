@@ -24,6 +24,7 @@ pub struct Stopping {
     sender: Sender<StopReason>,
     interrupt: Signal,
     terminate: Signal,
+    hangup: Signal,
 }
 
 impl Stopping {
@@ -36,6 +37,7 @@ impl Stopping {
             sender,
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
+            hangup: signal(SignalKind::hangup())?,
         })
     }
 
@@ -62,11 +64,15 @@ impl Stopping {
 
     /// Waits for the first reason to stop the node.
     pub async fn reason(&mut self) -> StopReason {
-        tokio::select! {
-            biased;
-            Some(reason) = self.reasons.recv() => reason,
-            _ = self.interrupt.recv() => StopReason::Asked("SIGINT"),
-            _ = self.terminate.recv() => StopReason::Asked("SIGTERM"),
+        loop {
+            tokio::select! {
+                biased;
+                Some(reason) = self.reasons.recv() => return reason,
+                _ = self.interrupt.recv() => return StopReason::Asked("SIGINT"),
+                _ = self.terminate.recv() => return StopReason::Asked("SIGTERM"),
+                // Log rotation and a closed terminal send this signal, and neither means a stop.
+                Some(()) = self.hangup.recv() => tracing::info!("the node got SIGHUP, and keeps running: SIGTERM stops it"),
+            }
         }
     }
 }

@@ -103,7 +103,23 @@ impl OpenError {
     }
 }
 
-/// Whether a store's error message reports a full disk. The bindings expose RocksDB's errors only as text.
+/// Whether a store's error message reports a full disk or quota. The bindings expose RocksDB's errors only as text.
 pub fn is_disk_full(error: &str) -> bool {
-    error.contains("No space left on device")
+    // The texts of ENOSPC and EDQUOT depend on the C library.
+    [nix::libc::ENOSPC, nix::libc::EDQUOT].into_iter().any(|number| {
+        let text = std::io::Error::from_raw_os_error(number).to_string();
+        error.contains(text.split(" (os error").next().unwrap_or(&text))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_quota_counts_as_a_full_disk() {
+        assert!(is_disk_full("IO error: While appending to file: 000012.log: Disk quota exceeded"));
+        assert!(is_disk_full("IO error: No space left on device: While appending to file"));
+        assert!(!is_disk_full("IO error: Input/output error"));
+    }
 }
