@@ -74,15 +74,18 @@ impl Engine {
     /// Flushes and compacts a column family, or a key range of it. Writes continue meanwhile. Returns false if RocksDB
     /// reports an error; a concurrent close does not count as an error.
     pub(crate) fn compact_family(&self, family: Family, range: Option<(&[u8], &[u8])>) -> bool {
+        let errors = self.background_errors();
         if let Ok(handle) = self.handle(family, StoreOperation::Write) {
             let (from, until) = range.unzip();
             self.db.compact_range_cf_opt(handle, from, until, &tuning::compaction());
         }
-        self.has_no_background_error()
+        self.background_errors() == errors
     }
 
-    pub(crate) fn has_no_background_error(&self) -> bool {
-        self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
+    /// The failed flushes and compactions since the store was opened. The bindings return no error of a compaction, and
+    /// this count never falls, so only a rise tells of a failure.
+    pub(crate) fn background_errors(&self) -> u64 {
+        self.db.property_int_value(BACKGROUND_ERRORS).ok().flatten().unwrap_or(0)
     }
 
     /// Requests a flush of the records, unless a compaction runs.

@@ -52,6 +52,7 @@ fn compact_other_families(engine: &Engine) -> bool {
     let Ok(names) = DB::list_cf(&Options::default(), engine.path()) else {
         return false;
     };
+    let errors = engine.background_errors();
     for name in names {
         let Some(handle) = engine.db.cf_handle(&name) else { continue };
         if name != Family::Objects.name() {
@@ -60,7 +61,7 @@ fn compact_other_families(engine: &Engine) -> bool {
             return engine.is_closing();
         }
     }
-    engine.has_no_background_error()
+    engine.background_errors() == errors
 }
 
 /// Waits until blob GC has replaced the blob files that exist now. It does so a few files at a time.
