@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::ReadBuf;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::tcp::OwnedReadHalf;
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 
 use super::resolver::Resolver;
 
@@ -28,6 +28,8 @@ const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 /// and by default they grow to megabytes. Bytes in flight do not count, so the limit does not shrink the TCP window.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
+
+const BACKLOG: u32 = 1024;
 
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
@@ -85,7 +87,10 @@ pub struct TcpNetwork {
 impl Network for TcpNetwork {
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let listener = TcpListener::bind(&address).await?;
+            let listener = match address.parse() {
+                Ok(SocketAddr::V6(all)) if all.ip().is_unspecified() => listen_on_both_families(all.port()).await?,
+                _ => TcpListener::bind(&address).await?,
+            };
             Ok(Box::new(listener) as Box<dyn Listener>)
         })
     }
@@ -95,12 +100,26 @@ impl Network for TcpNetwork {
         Box::pin(async move {
             let found = lookup_host(address.clone());
             let addresses = resolver.resolve(&address, async { Ok(found.await?.collect()) }).await?;
-            let stream = TcpStream::connect(&addresses[..]).await?;
+            let stream = cartwheel_client::connect_to_any(&addresses).await?;
             stream.set_nodelay(true)?;
             limit_unsent(SockRef::from(&stream));
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
+}
+
+/// Listens on `[::]` for IPv4 too, whatever `net.ipv6.bindv6only` says, and on `0.0.0.0` if the kernel has no IPv6.
+async fn listen_on_both_families(port: u16) -> io::Result<TcpListener> {
+    let socket = match TcpSocket::new_v6() {
+        Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {
+            return TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
+        }
+        socket => socket?,
+    };
+    SockRef::from(&socket).set_only_v6(false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+    socket.listen(BACKLOG)
 }
 
 impl Listener for TcpListener {
@@ -156,7 +175,7 @@ impl Arriving for std::net::TcpStream {
     fn address(&self) -> IpAddr {
         // The remote address is unknown if the remote side has already closed the connection.
         let unknown = IpAddr::from(Ipv4Addr::UNSPECIFIED);
-        self.peer_addr().map_or(unknown, |address| address.ip())
+        self.peer_addr().map_or(unknown, |address| address.ip().to_canonical())
     }
 
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
@@ -230,5 +249,13 @@ mod tests {
         let (accepted, _) = listener.accept().await.unwrap();
         let accepted = configured(accepted).unwrap();
         assert!(SockRef::from(&accepted).keepalive().unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_listener_on_all_addresses_sees_an_ipv4_client_under_its_ipv4_address() {
+        let mut listener = TcpNetwork::default().listen("[::]:0".to_owned()).await.unwrap();
+        let port = listener.address().parse::<SocketAddr>().unwrap().port();
+        let _client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
+        assert_eq!(listener.accept().await.unwrap().address(), Ipv4Addr::LOCALHOST);
     }
 }

@@ -3,11 +3,17 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::net::lookup_host;
+
+/// How long an attempt to connect runs alone, before the next address is tried beside it (RFC 8305).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Connector to endpoints.
 pub trait Connect: Send + Sync + 'static {
@@ -68,8 +74,36 @@ pub(crate) fn name_and_address(endpoint: &str) -> (&str, &str) {
     endpoint.strip_suffix(')').and_then(|rest| rest.split_once(" (")).unwrap_or((endpoint, endpoint))
 }
 
+/// Connects to the first of a name's addresses that answers (RFC 8305), so that a family whose packets are dropped does
+/// not hide the other one. The nodes connect to each other in the same way.
+#[doc(hidden)]
+pub async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut waiting = addresses.to_vec();
+    let mut attempts = FuturesUnordered::new();
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut was_ipv4 = None;
+    while !waiting.is_empty() || !attempts.is_empty() {
+        if !waiting.is_empty() {
+            let other_family = waiting.iter().position(|address| Some(address.is_ipv4()) != was_ipv4);
+            let address = waiting.remove(other_family.unwrap_or(0));
+            was_ipv4 = Some(address.is_ipv4());
+            attempts.push(TcpStream::connect(address));
+        }
+        tokio::select! {
+            biased;
+            Some(outcome) = attempts.next() => match outcome {
+                Ok(stream) => return Ok(stream),
+                Err(error) => last_error = error,
+            },
+            () = tokio::time::sleep(ATTEMPT_DELAY), if !waiting.is_empty() => {}
+        }
+    }
+    Err(last_error)
+}
+
 pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(name_and_address(&endpoint).1).await?;
+    let addresses = Vec::from_iter(lookup_host(name_and_address(&endpoint).1).await?);
+    let stream = connect_to_any(&addresses).await?;
     // Disable Nagle's algorithm, which could delay a small packet by 40 ms. The writer already combines queued
     // frames into one write.
     stream.set_nodelay(true)?;
@@ -81,7 +115,6 @@ pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
@@ -111,5 +144,17 @@ mod tests {
         let two = endpoints(["10.0.0.2:7400", "10.0.0.1:7400"]);
         assert_eq!(two, ["db:7400 (10.0.0.1:7400)", "db:7400 (10.0.0.2:7400)"]);
         assert_eq!(name_and_address(&two[1]), ("db:7400", "10.0.0.2:7400"));
+    }
+
+    #[tokio::test]
+    async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
+        // The kernel drops the packets for a listener whose backlog is full.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let (silent, live) = (socket.listen(0).unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let addresses = [silent.local_addr().unwrap(), live.local_addr().unwrap()];
+        let _in_backlog = TcpStream::connect(addresses[0]).await.unwrap();
+        let stream = timeout(Duration::from_secs(30), connect_to_any(&addresses)).await.unwrap().unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
     }
 }

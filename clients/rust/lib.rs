@@ -117,7 +117,7 @@ pub use batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
 pub use bucket::Bucket;
 pub use builder::ClientBuilder;
 pub use client::Client;
-pub use connect::{Connect, Streams, TcpConnect};
+pub use connect::{Connect, Streams, TcpConnect, connect_to_any};
 pub use connection_error::{BadAnswer, ConnectionError};
 pub use counter::{Counter, Increment, Incremented};
 pub use delete::Delete;
