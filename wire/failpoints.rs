@@ -552,6 +552,8 @@ planted_bugs! {
     LockAsThePreparingAttempt,
     /// A Redis connection runs its plain commands before the transactions that have arrived earlier.
     OvertakeAPendingTransaction,
+/// The commands of a Redis pipeline on different keys run in parallel, also in a database with transactions.
+RunAPipelineInParallel,
     /// A replica removes the entry of a local index with the record that needs it.
     RemoveALocalEntryAtOnce,
     /// A node purges the removal of an entry although the get of its item has failed.

@@ -4,7 +4,7 @@ use crate::batch::Batch;
 use crate::reply::Reply;
 
 /// A transaction takes three syncs in series and a read, so fewer commands on one key each are faster alone.
-const SINGLE_KEY_COMMANDS_MIN: usize = 4;
+pub(crate) const SINGLE_KEY_COMMANDS_MIN: usize = 4;
 
 /// The most keys of reads that share a snapshot. One busy key makes a snapshot take a synced intent on each of its keys.
 const READ_KEYS_MAX: usize = 32;

@@ -7,10 +7,10 @@
 mod control;
 mod info;
 mod local;
+mod order;
 mod scripting;
 mod transaction;
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,16 +18,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{MEMORY_UNIT, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
-use cartwheel_redis::{
-    Batch, Call, Calls, Effect, Failure, Neighbour, Neighbours, Reply, Shape, Watched, is, printable,
-};
+use cartwheel_redis::{Batch, Call, Calls, Effect, Failure, Neighbours, Reply, Shape, Watched, is, printable};
 use tokio::time::Instant;
 
 use crate::clients::Client;
@@ -38,6 +35,7 @@ use crate::shared::Shared;
 use crate::table::{self, Allowed, Command, Handling};
 use crate::unsupported;
 use cartwheel_redis::errors;
+use order::Leftover;
 use transaction::Transaction;
 
 /// The time limit of a batch. It is below the five seconds after which client libraries send a command again.
@@ -68,7 +66,7 @@ pub struct Session<'a> {
     /// writing to the previous database.
     database: Option<u8>,
     /// The commands that are left of an earlier batch. They run before all others.
-    leftover: Option<Leftover>,
+    leftover: Leftover,
     /// The atomic commands that precede the open batch.
     neighbours: Neighbours,
     batch: Batch,
@@ -86,13 +84,6 @@ pub struct Session<'a> {
     last_command: &'static str,
     pub output: Output,
     pub is_closing: bool,
-}
-
-/// Neighbours that share no commit. Each runs as a batch of its own, with its own deadline and check of the memory.
-struct Leftover {
-    neighbours: VecDeque<Neighbour>,
-    /// The plain commands after the neighbours, with the sizes of both.
-    last: Batch,
 }
 
 impl Drop for Session<'_> {
@@ -119,7 +110,7 @@ impl<'a> Session<'a> {
             caller: login.clone().ok(),
             memory: None,
             database: Some(0),
-            leftover: None,
+            leftover: Leftover::default(),
             neighbours: Neighbours::default(),
             batch: Batch::default(),
             deadline: Instant::now(),
@@ -186,8 +177,8 @@ impl<'a> Session<'a> {
         if let Some(Transaction { queued, .. }) = &self.transaction {
             bytes += queued.bytes + WORD_OVERHEAD * queued.words;
         }
-        if let Some(Leftover { last, .. }) = &self.leftover {
-            bytes += last.bytes + self.batch.bytes + WORD_OVERHEAD * (last.words + self.batch.words);
+        if self.has_leftover() {
+            bytes += self.leftover.bytes + self.batch.bytes + WORD_OVERHEAD * (self.leftover.words + self.batch.words);
         }
         bytes += self.subscriptions.held();
         match &mut self.memory {
@@ -240,10 +231,6 @@ impl<'a> Session<'a> {
     /// Whether the client's share of memory can take the largest snapshot, which is read twice.
     pub fn has_room_to_read(&self) -> bool {
         self.caller.as_ref().is_none_or(|caller| caller.account().has_room(2 * SESSION_READ_BYTES_MAX))
-    }
-
-    pub fn has_leftover(&self) -> bool {
-        self.leftover.is_some()
     }
 
     /// Whether the next input belongs into a later batch: it would [flush](Self::flush) all neighbours at once.
@@ -458,59 +445,12 @@ impl<'a> Session<'a> {
         replies
     }
 
-    /// Runs all commands so far, and queues their replies.
-    async fn flush(&mut self) {
-        self.run_batch().await;
-        while self.has_leftover() {
-            Box::pin(self.run_leftover()).await;
-        }
-    }
-
-    /// Runs the neighbours and the batch, and queues their replies. Neighbours that share no commit are left over for
-    /// [`Self::run_leftover`], with the commands after them. Does nothing while an earlier batch has such commands.
-    pub async fn run_batch(&mut self) {
-        if self.has_leftover() {
-            return;
-        }
-        let mut batch = std::mem::take(&mut self.batch);
-        if !self.neighbours.is_empty() {
-            if failpoints::is_planted(PlantedBug::OvertakeAPendingTransaction) {
-                let mut replies = self.run(std::mem::take(&mut batch.calls), false).await.into_iter();
-                batch.shapes = batch.shapes.into_iter().map(|shape| Shape::Ready(shape.reply(&mut replies))).collect();
-            }
-            let neighbours = std::mem::take(&mut self.neighbours);
-            let neighbours = Box::pin(self.run_neighbours(neighbours)).await;
-            if !neighbours.is_empty() {
-                self.leftover = Some(Leftover { neighbours, last: batch });
-                return;
-            }
-        }
-        self.run_plain(batch).await;
-    }
-
-    /// Runs the next neighbour that is left over, or else the plain commands after the last one.
-    pub async fn run_leftover(&mut self) {
-        if let Some(neighbour) = self.leftover.as_mut().and_then(|leftover| leftover.neighbours.pop_front()) {
-            self.run_neighbour(neighbour).await;
-        } else if let Some(Leftover { last, .. }) = self.leftover.take() {
-            self.run_plain(last).await;
-        }
-    }
-
-    /// Runs commands that need not be atomic together, and queues their replies.
-    async fn run_plain(&mut self, Batch { calls, shapes, .. }: Batch) {
-        let is_transaction = false;
-        let replies = self.run(calls, is_transaction).await;
-        let mut replies = replies.into_iter();
-        for shape in shapes {
-            self.output.push(shape.reply(&mut replies));
-        }
-    }
-
     /// Answers the commands so far, queues `failure` as the last reply, and marks the connection for closing.
-    /// Commands that are left over never run, like those in the unparsed input.
+    /// The commands that an earlier batch has left over never run, like those in the unparsed input.
     pub async fn close_with(&mut self, failure: Failure) {
-        Box::pin(self.run_batch()).await;
+        if !self.has_leftover() {
+            Box::pin(self.flush()).await;
+        }
         self.output.push(Reply::Error(failure));
         self.is_closing = true;
     }

@@ -60,8 +60,7 @@ impl Session<'_> {
         match probed {
             Probed::Ended(reply) => self.batch.shapes.push(Shape::Ready(reply)),
             Probed::Key(key) if !form.is_read_only => {
-                // The commands on different keys of a pipeline run in parallel, so a script that may touch other keys
-                // runs alone.
+                // A script that may touch other keys runs alone: the commands of a batch on its key would overtake it.
                 let runs_alone = declared.is_none() || matches!(reach, Reach::Unknown | Reach::SeveralKeys);
                 let seen = if declared.as_ref() == Some(&key) { Reach::FirstKey } else { Reach::OneKey };
                 if runs_alone {

@@ -100,20 +100,16 @@ impl Session<'_> {
     }
 
     /// Runs neighbours as one transaction, and queues their replies. Returns those that are still to run alone: all of
-    /// them, if the transaction fails without an effect, perhaps because of only one.
+    /// them, if they are cheaper alone, or if the transaction fails without an effect, perhaps because of only one.
     pub(super) async fn run_neighbours(&mut self, neighbours: Neighbours) -> VecDeque<Neighbour> {
         let Some(merged) = neighbours.merged() else {
-            let mut alone = VecDeque::from_iter(neighbours);
-            if let Some(first) = alone.pop_front() {
-                self.run_neighbour(first).await;
-            }
-            return alone;
+            return VecDeque::from_iter(neighbours);
         };
         match self.transact(&Arc::new(merged), None).await {
             Ok(replies) => neighbours.replies(replies).into_iter().for_each(|reply| self.output.push(reply)),
             Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => {
                 for neighbour in neighbours {
-                    self.run_plain(neighbour.before).await;
+                    self.run_by_key(neighbour.before).await;
                     self.output.push(Reply::Error(failure.clone()));
                 }
             }
@@ -124,7 +120,6 @@ impl Session<'_> {
 
     pub(super) async fn run_neighbour(&mut self, neighbour: Neighbour) {
         let is_exec = neighbour.is_exec();
-        self.run_plain(neighbour.before).await;
         let reply = if is_exec {
             self.exec_alone(neighbour.batch, None).await
         } else {
@@ -176,7 +171,11 @@ impl Session<'_> {
     }
 
     /// Returns one reply for each command.
-    async fn transact(&mut self, batch: &Arc<Batch>, watched: Option<&Watched>) -> Result<Vec<Reply>, NotCommitted> {
+    pub(super) async fn transact(
+        &mut self,
+        batch: &Arc<Batch>,
+        watched: Option<&Watched>,
+    ) -> Result<Vec<Reply>, NotCommitted> {
         let access = if batch.writes() { Access::Write } else { Access::Read };
         let committed = self.database(access).await?.transact(batch, watched).await?;
         if let Some(watched) = &mut self.watched {
@@ -286,7 +285,7 @@ impl Session<'_> {
     }
 }
 
-fn has_transactions(bucket: &Bucket) -> bool {
+pub(super) fn has_transactions(bucket: &Bucket) -> bool {
     bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch
 }
 
