@@ -47,7 +47,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 26] {
         ("quota", bytesize::ByteSize(policy.quota_bytes).display().iec().to_string().replace(' ', "")),
         ("rate_limit", policy.rate_limit.to_string()),
         ("redis_database", policy.redis_database.map_or("none".to_owned(), |number| number.to_string())),
-        ("redis_atomicity", policy.redis_atomicity.to_string()),
+        ("redis_atomicity", policy.redis_database.map_or("none".to_owned(), |_| policy.atomicity().to_string())),
     ]
 }
 

@@ -77,7 +77,7 @@ pub struct Bucket {
     /// Needs cluster version 2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub partitioned: bool,
-    /// How the Redis port runs a write to several keys. Any but the default needs cluster version 2.
+    /// The atomicity that an operator has chosen; [`Self::atomicity`] is the one in effect.
     #[serde(default, skip_serializing_if = "is_default")] // Only in maps.
     pub redis_atomicity: RedisAtomicity,
     /// The schema, if the bucket is a table of the DynamoDB API. Needs cluster version 2.
@@ -115,19 +115,20 @@ fn is_default(atomicity: &RedisAtomicity) -> bool {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum RedisAtomicity {
-    /// As a transaction within the limits of one, and otherwise key by key.
+    /// No choice: `strict` in a linearizable bucket, and `batch` in any other. Stored metadata has this name for it.
     #[default]
-    Transaction,
+    #[serde(rename = "transaction")]
+    Unset,
     /// As a transaction within the limits of one. Beyond them, deletes run key by key, and other writes are refused.
     Strict,
-    /// Always key by key, which is cheaper.
+    /// Always key by key, and the keys of a pipeline in parallel, which is cheaper.
     Batch,
 }
 
 impl std::fmt::Display for RedisAtomicity {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str(match self {
-            Self::Transaction => "transaction",
+            Self::Unset => "unset",
             Self::Strict => "strict",
             Self::Batch => "batch",
         })
@@ -215,7 +216,7 @@ impl Bucket {
             rate_limit: 0,
             redis_database: None,
             partitioned: false,
-            redis_atomicity: RedisAtomicity::Transaction,
+            redis_atomicity: RedisAtomicity::Unset,
             table: None,
             history_ms: 0,
             history_number: 0,
@@ -379,6 +380,15 @@ impl Bucket {
 
     pub fn is_linearizable(&self) -> bool {
         self.conflict == ConflictRule::Linearizable
+    }
+
+    /// How the Redis port runs commands on several keys: `Strict` or `Batch`.
+    pub fn atomicity(&self) -> RedisAtomicity {
+        match self.redis_atomicity {
+            RedisAtomicity::Unset if self.is_linearizable() => RedisAtomicity::Strict,
+            RedisAtomicity::Unset => RedisAtomicity::Batch,
+            chosen => chosen,
+        }
     }
 
     pub fn has_feed(&self) -> bool {

@@ -142,7 +142,7 @@ struct Create {
     /// The number, from 0 to 255, by which Redis clients select the bucket; needs --linearizable or --conflict lww
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, u8::MAX.into()))]
     redis_database: Option<u8>,
-    /// How the Redis port runs MULTI, MSET and DEL on several keys [default: transaction]
+    /// How the Redis port runs MULTI, MSET and DEL on several keys, and pipelines [default: strict if linearizable]
     #[arg(long, value_name = "MODE", value_enum)]
     redis_atomicity: Option<Atomicity>,
     #[command(flatten)]
@@ -151,18 +151,15 @@ struct Create {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Atomicity {
-    /// As a transaction; key by key above 1000 keys or 8 MiB
-    Transaction,
     /// As a transaction; refuse a write that is too large for one, except a DEL
     Strict,
-    /// Always key by key, which is cheaper
+    /// Always key by key, and the keys of a pipeline in parallel, which is cheaper
     Batch,
 }
 
 impl From<Atomicity> for RedisAtomicity {
     fn from(atomicity: Atomicity) -> Self {
         match atomicity {
-            Atomicity::Transaction => Self::Transaction,
             Atomicity::Strict => Self::Strict,
             Atomicity::Batch => Self::Batch,
         }

@@ -1,7 +1,7 @@
 //! The bucket of a copy, and the retries of its requests.
 
 use cartwheel::bucket::Bucket as Policy;
-use cartwheel::cluster::default_database_at;
+use cartwheel::cluster::default_database;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Client, ConflictRule, Error, ErrorKind, ValueType};
 use tokio::time::{Instant, sleep};
@@ -29,7 +29,7 @@ pub async fn find(client: &Client, name: Option<&str>, number: i64) -> Result<Op
 /// Creates the bucket of a database, as the first write through the Redis port does.
 pub async fn create(client: &Client, number: i64) -> Result<Policy, Failure> {
     let database = u8::try_from(number).map_err(|_| CopyError::NoDatabase { number })?;
-    let wanted = default_database_at(database, client.cluster().await?.version);
+    let wanted = default_database(database);
     let name = wanted.name.clone();
     match client.create_bucket(wanted).await {
         Ok(created) => {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::cluster::{RedisDatabase, default_database_at};
+use cartwheel::cluster::{RedisDatabase, default_database};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{Expiry, Get, Put, QuorumOptions, RequestError};
@@ -103,7 +103,7 @@ impl<'a> Database<'a> {
             RedisDatabase::Bucket(bucket) => bucket,
             RedisDatabase::Missing => return Err(errors::no_database(number)),
             RedisDatabase::Unwritten => {
-                let policy = default_database_at(number, gateway.ring().active_version());
+                let policy = default_database(number);
                 if access == Access::Write && gateway.authorize(caller, Put::KIND, Some(&policy.name)).is_ok() {
                     Box::pin(gateway.provide(policy, CREATE_TIMEOUT_MS)).await.map_err(errors::of_read)?
                 } else {

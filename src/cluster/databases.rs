@@ -10,7 +10,6 @@ use crate::bucket::{Bucket, RedisAtomicity};
 use crate::layout::{Epoch, Metadata};
 use crate::limits::{KEY_LEN_CEILING, N_DEFAULT, VALUE_LEN_CEILING};
 use crate::message::client::RequestError;
-use crate::message::hello::VERSION_OF_1_2;
 use crate::ring::Ring;
 use crate::version::ConflictRule;
 
@@ -27,7 +26,7 @@ pub enum RedisDatabase {
     Missing,
 }
 
-/// The policy of the bucket that the first write to an unwritten database creates, from cluster version 3 on.
+/// The policy of the bucket that the first write to an unwritten database creates.
 pub fn default_database(number: u8) -> Bucket {
     Bucket {
         name: if number == 0 { "redis".to_owned() } else { format!("redis-{number}") },
@@ -38,16 +37,6 @@ pub fn default_database(number: u8) -> Bucket {
         redis_atomicity: RedisAtomicity::Strict,
         ..Bucket::default_bucket(N_DEFAULT)
     }
-}
-
-/// The [`default_database`] of a cluster with this active version. Before version 3 a transaction has so few keys that
-/// `strict` would refuse common commands.
-pub fn default_database_at(number: u8, active_version: u16) -> Bucket {
-    let mut bucket = default_database(number);
-    if active_version < VERSION_OF_1_2 {
-        bucket.redis_atomicity = RedisAtomicity::Transaction;
-    }
-    bucket
 }
 
 impl Ring {

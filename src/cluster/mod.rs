@@ -23,7 +23,7 @@ mod upgrade;
 mod voter;
 
 pub use cancel::{CancelError, ChangeVote};
-pub use databases::{DEFAULT_DATABASES, RedisDatabase, default_database, default_database_at};
+pub use databases::{DEFAULT_DATABASES, RedisDatabase, default_database};
 pub use force_remove::SurvivorsError;
 pub use metadata::{CommandId, NewBucket, newer_metadata_may_allow};
 pub use phases::{Move, Reports};

@@ -113,7 +113,7 @@ impl Batch {
             format!("the bucket {:?} is not linearizable", bucket.name)
         } else if keys > keys_max {
             format!("{keys} keys are over the limit of {keys_max} for a transaction")
-        } else if bucket.redis_atomicity == RedisAtomicity::Batch && !needs_transaction && watched.is_none() {
+        } else if bucket.atomicity() == RedisAtomicity::Batch && !needs_transaction && watched.is_none() {
             format!("the bucket {:?} has the Redis atomicity `batch`", bucket.name)
         } else {
             return Placement::Transaction;
@@ -127,7 +127,7 @@ impl Batch {
             "it can't run key by key"
         } else if !self.writes() {
             return Placement::ByKey;
-        } else if rules.bucket.redis_atomicity == RedisAtomicity::Strict && !self.only_deletes() {
+        } else if rules.bucket.atomicity() == RedisAtomicity::Strict && !self.only_deletes() {
             "the bucket's Redis atomicity `strict` refuses to run it key by key"
         } else if !rules.allows_batches {
             "the setting redis.multi_key_writes refuses to run it key by key"
@@ -180,10 +180,10 @@ mod tests {
 
     #[test]
     fn a_command_runs_key_by_key_only_if_it_can_and_the_database_allows_it() {
-        use RedisAtomicity::{Batch, Strict, Transaction};
+        use RedisAtomicity::{Batch, Strict, Unset};
         assert_eq!(placed("del", 1, Strict), Placement::ByKey);
-        assert_eq!(placed("del", 100, Transaction), Placement::Transaction);
-        assert_eq!(placed("del", 101, Transaction), Placement::ByKey);
+        assert_eq!(placed("del", 100, Strict), Placement::Transaction);
+        std::assert_matches!(placed("mset", 202, Unset), Placement::Refused(_));
         assert_eq!(placed("del", 2, Batch), Placement::ByKey);
         assert_eq!(placed("rename", 2, Batch), Placement::Transaction);
         assert_eq!(placed("del", 101, Strict), Placement::ByKey);

@@ -286,7 +286,7 @@ impl Session<'_> {
 }
 
 pub(super) fn has_transactions(bucket: &Bucket) -> bool {
-    bucket.is_linearizable() && bucket.redis_atomicity != RedisAtomicity::Batch
+    bucket.is_linearizable() && bucket.atomicity() == RedisAtomicity::Strict
 }
 
 fn aborted(cause: &str) -> Reply {

@@ -15,7 +15,7 @@ use super::{Example, reply, request};
 pub fn examples() -> Vec<Example> {
     let described = |bucket| BucketDescription { bucket };
     let buckets = [default(), carts(), locks()];
-    let atomic = BucketUpdate { redis_atomicity: Some(RedisAtomicity::Transaction), ..BucketUpdate::default() };
+    let atomic = BucketUpdate { redis_atomicity: Some(RedisAtomicity::Unset), ..BucketUpdate::default() };
     let atomicities = [RedisAtomicity::Strict, RedisAtomicity::Batch];
     let with_atomicity = |redis_atomicity| described(Bucket { redis_atomicity, ..linearizable() });
     vec![

@@ -94,7 +94,7 @@ pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, ti
     let keys = KEYS.into_iter().chain(["copy", "other"]).map(|key| BucketKey::new(&bucket, key));
     cluster.history.borrow_mut().partitioned_keys.extend(keys);
     if dice.one_in(60) {
-        let redis_atomicity = Some(*dice.pick(&[RedisAtomicity::Transaction, RedisAtomicity::Strict]));
+        let redis_atomicity = Some(*dice.pick(&[RedisAtomicity::Unset, RedisAtomicity::Strict]));
         let _ = client.update_bucket(&bucket, BucketUpdate { redis_atomicity, ..BucketUpdate::default() }).await;
     }
     let mut others = KEYS.to_vec();

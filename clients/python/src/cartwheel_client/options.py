@@ -212,5 +212,5 @@ class BucketOptions(TypedDict, total=False):
     """The most requests per second at each node; 0 for no limit."""
     redis_database: int
     """The number, from 0 to 255, by which Redis clients select a linearizable or `lww` bucket."""
-    redis_atomicity: Literal["transaction", "strict", "batch"]
+    redis_atomicity: Literal["strict", "batch"]
     """How the Redis port runs `MULTI`, `MSET` and `DEL` on several keys."""
