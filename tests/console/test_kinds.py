@@ -32,7 +32,7 @@ def test_the_fields_of_a_map_are_set_incremented_and_removed(open_cluster, page)
     update_field(page, "increment", "milk", "-2")
     expect(rows.filter(has_text="milk")).to_contain_text(str(2**53 - 1))
     press(page, f"Remove {MARKUP}")
-    expect(rows).to_have_count(1)
+    expect(rows.filter(has_text=MARKUP)).to_contain_text("removed")
     assert open_cluster.run("get", "baskets", "ada").strip() == f"milk\t{2**53 - 1}"
 
 

@@ -120,7 +120,7 @@ export function failure(message) {
 export function pager(next, cursor, show) {
   return h(
     "div",
-    { class: "pager" },
+    { class: "pager", "data-repeatable": true },
     h("button", { onclick: () => show(null) }, cursor ? "First page" : "Refresh"),
     h("button", { "aria-disabled": String(!next), onclick: () => next && show(next) }, "Next page"),
   );
@@ -148,6 +148,22 @@ export function bar(fraction, label, tone = "busy") {
 /** Sets the `commands` in a message of the node as code. */
 export function withCode(text) {
   return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
+// Gestures
+
+/**
+ * Lets one gesture press one button. The first press may put another button under the pointer or into the focus,
+ * so the second click of a double click and the repeats of a held Enter are dropped, except in `data-repeatable`.
+ */
+export function dropRepeatedPresses() {
+  const drop = (event, controls) => {
+    if (!event.target.closest(controls) || event.target.closest("[data-repeatable]")) return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  addEventListener("click", (event) => event.detail > 1 && drop(event, "button"), true);
+  addEventListener("keydown", (event) => event.repeat && event.key === "Enter" && drop(event, "button, input"), true);
 }
 
 // Numbers as text. A missing number gives null, which a table shows as a dash.

@@ -199,12 +199,13 @@ export class KeyExplorer {
     this.#result.replaceChildren(failure("A key in hex has two digits for each byte, as in 00ff."));
   }
 
-  async #read(key, context) {
+  async #read(key, context, earlierRows) {
     const request = ++this.#latest.read;
-    this.#result.replaceChildren(card("Values", null, empty("Reading…")));
+    // Without the rows of a map, the page would shrink and scroll under the pointer.
+    if (!earlierRows) this.#result.replaceChildren(card("Values", null, empty("Reading…")));
     const content = await readKey(this.#shown, key, context).then(
       (reply) => [
-        this.#valuesCard(key, reply, request),
+        this.#valuesCard(key, reply, request, earlierRows),
         this.#shown.history_ms > 0 && new KeyHistory(this.#shown, key).root,
         reply.explain && explainCard(reply.explain),
       ],
@@ -214,23 +215,24 @@ export class KeyExplorer {
     this.#result.replaceChildren();
     patch(this.#result, content);
     // The items of a query may fill the screen above the result.
-    if (this.#shown.partitioned) this.#result.firstChild.scrollIntoView({ block: "nearest" });
+    if (this.#shown.partitioned && !earlierRows) this.#result.firstChild.scrollIntoView({ block: "nearest" });
   }
 
-  #valuesCard(asked, reply, request) {
+  #valuesCard(asked, reply, request, earlierRows) {
     const bucket = this.#shown;
     const item = bucket.table && reply.values[0]?.json;
     const key = item ? { ...asked, attributes: keyAttributes(bucket.table, item) } : asked;
-    const onWritten = (context) => {
+    const onWritten = async (context, rows) => {
       if (request !== this.#latest.read) return;
-      this.#read(key, context);
+      const reading = this.#read(key, context, rows);
       // The button that was pressed is gone, and the keyboard must not start over at the top.
       this.#result.focus({ preventScroll: true });
       this.#showKeys(this.#cursor);
       this.#query.refresh();
+      await reading;
     };
     const target = this.#isWritable && { bucket, key, onWritten };
-    if (bucket.value_type === "map") return mapCard(key, reply, target);
+    if (bucket.value_type === "map") return mapCard(key, reply, target, earlierRows);
     return valuesCard(key, reply, bucket.table && target && itemEditor(reply, target));
   }
 }

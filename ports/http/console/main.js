@@ -2,7 +2,7 @@
 
 import { Poller, forgetLogin, get, setLogin } from "./api.js";
 import { bucketsPage } from "./buckets.js";
-import { badge, empty, h, muted, nodeName, patch } from "./dom.js";
+import { badge, dropRepeatedPresses, empty, h, muted, nodeName, patch } from "./dom.js";
 import { History } from "./history.js";
 import { jobsPage } from "./jobs.js";
 import { ChangeView, KeyExplorer } from "./keys.js";
@@ -213,6 +213,7 @@ function onVisibilityChange() {
   state.poller.pollAll();
 }
 
+dropRepeatedPresses();
 loginForm.addEventListener("submit", logIn);
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", onVisibilityChange);

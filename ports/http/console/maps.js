@@ -29,18 +29,37 @@ function fieldForm(update) {
   );
 }
 
-/** `target` is false for a user who may not write. */
-export function mapCard(key, { values }, target) {
+const rowKey = ({ type, name }) => `${type} ${name}`;
+
+/** The fields, and the earlier rows that are gone. These keep their places, so that no other row moves up. */
+function rowsOf(fields, earlierRows) {
+  const rows = [...fields];
+  const present = new Set(fields.map(rowKey));
+  for (const [index, row] of earlierRows.entries()) {
+    if (!present.has(rowKey(row))) rows.splice(index, 0, { ...row, isGone: true });
+  }
+  return rows;
+}
+
+/** `target` is false for a user who may not write. `earlierRows` are the rows before the user's last write. */
+export function mapCard(key, { values }, target, earlierRows = []) {
   const fields = fieldsOf(values);
+  const rows = rowsOf(fields, earlierRows);
   const [controls, outcome] = [h("div", { class: "stack" }), h("div", { class: "outcome" })];
   const submit = submitter(controls, outcome);
-  const update = (body) => submit(() => updateMap(target.bucket, key, body()).then(target.onWritten));
-  const removal = ({ name }) => {
-    const onclick = () => update(() => JSON.stringify({ remove: [name] }));
+  const update = (body) => submit(async () => target.onWritten(await updateMap(target.bucket, key, body()), rows));
+  const removal = ({ name, isGone }) => {
+    if (isGone) return h("span", { class: "removed muted" }, "removed");
+    const onclick = () => {
+      // Concurrent updates can give a name both types, and the node removes by name.
+      const hasBothTypes = fields.filter((field) => field.name === name).length > 1;
+      if (hasBothTypes && !confirm(`Remove both the value and the counter ${name}?`)) return;
+      update(() => JSON.stringify({ remove: [name] }));
+    };
     return h("button", { class: "small", "aria-label": `Remove ${name}`, onclick }, "Remove");
   };
-  const value = ({ shown, expires_ms }) => [
-    h("div", { class: "data" }, shown),
+  const value = ({ shown, expires_ms, isGone }) => [
+    h("div", { class: "data" }, isGone ? h("del", {}, shown) : shown),
     expires_ms && h("small", {}, expiryText(expires_ms)),
   ];
   const columns = [
@@ -50,8 +69,8 @@ export function mapCard(key, { values }, target) {
     target && { title: h("span", { class: "unseen" }, "Action"), class: "number", cell: removal },
   ];
   controls.append(
-    fields.length
-      ? table(columns.filter(Boolean), fields, ({ type, name }) => `${type} ${name}`)
+    rows.length
+      ? table(columns.filter(Boolean), rows, rowKey)
       : empty("The replicas that replied have no field for this key."),
   );
   if (target) controls.append(fieldForm(update));

@@ -138,7 +138,9 @@ export function itemEditor(reply, target) {
   };
   const askToDelete = () => {
     const remove = () => submit(() => deleteItem(bucket, key, version).then(onWritten));
-    show(actions(cancel(), button("Delete this item", remove, "danger")));
+    // The question takes the place of the button Delete, so that the answer does not appear under the pointer.
+    const question = h("p", { class: "question" }, "Delete this item with all its attributes?");
+    show(question, actions(cancel(), button("Delete this item", remove, "danger")));
   };
   const choices = () =>
     actions(
