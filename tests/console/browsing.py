@@ -46,3 +46,8 @@ def press(page, name):
 def query(page, partition_key):
     page.get_by_label("Partition key").fill(partition_key)
     press(page, "Query")
+
+
+def poll_now(page):
+    """Makes all feeds due, as a return to the tab does. The list of buckets is otherwise five seconds old."""
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")

@@ -19,6 +19,30 @@ export function mayWrite({ user, grants }, name) {
   return !isOfNodes(name) && (user === null || grants.some(allows));
 }
 
+/** The card to show if the user can't read the bucket of this name, or else null. No other bucket may stand in. */
+export function unreadableCard({ me, buckets }, name) {
+  const others = h("p", {}, h("a", { href: "#buckets" }, "Choose another bucket"));
+  if (!mayRead(me, name)) {
+    const grant = h("code", {}, `cartwheel user grant ${me.user} read --bucket ${shellWord(name)}`);
+    const text = empty(`You may not read the bucket ${name}. An administrator can change that with `, grant, ".");
+    return card("No access", null, text, others);
+  }
+  if (buckets.some(({ bucket }) => bucket.name === name)) return null;
+  const deleted = buckets.filter(({ bucket }) => bucket.deletion?.name === name);
+  const latest = deleted.toSorted((a, b) => b.bucket.deletion.time_ms - a.bucket.deletion.time_ms)[0];
+  const undo = latest && [
+    ` It was deleted, and until ${new Date(latest.restorable_until_ms).toLocaleString()} you can restore it with `,
+    h("code", {}, `cartwheel restore --bucket ${name}`),
+    ".",
+  ];
+  return card("No such bucket", null, empty(`The cluster has no bucket ${name}.`, undo), others);
+}
+
+/** Anyone can write a link, so only a valid name goes from the address into a command that is meant to be copied. */
+function shellWord(name) {
+  return /^[\w.@-]+$/.test(name) ? name : "NAME";
+}
+
 function isLinearizable({ conflict }) {
   return conflict === "linearizable";
 }

@@ -2,7 +2,7 @@
 // The live view of changes shows keys and values in the same way.
 
 import { listKeys, readChanges, readKey } from "./api.js";
-import { isOfNodes, mayRead, mayWrite } from "./buckets.js";
+import { isOfNodes, mayRead, mayWrite, unreadableCard } from "./buckets.js";
 import { badge, card, count, empty, facts, failure, h, nodeName, pager, patch, plural, svg, table } from "./dom.js";
 import { KeyHistory } from "./key_history.js";
 import { mapCard } from "./maps.js";
@@ -78,9 +78,14 @@ function explainCard(explain) {
 
 // The page
 
+function offeredBuckets({ me, buckets, showsOwnBuckets }, wanted) {
+  const isListed = (name) => showsOwnBuckets || !isOfNodes(name) || name === wanted;
+  return buckets.map(({ bucket }) => bucket.name).filter((name) => mayRead(me, name) && isListed(name));
+}
+
 /** Keeps its elements between rounds and visits. It reads only when asked to, because a read can cause read repair. */
 export class KeyExplorer {
-  #bucket = h("select", { id: "bucket", onchange: () => (location.hash = `keys/${this.#bucket.value}`) });
+  #bucket = h("select", { id: "bucket", onchange: () => this.#switchBucket() });
   #key = h("input", { required: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false" });
   #isHex = h("input", { type: "checkbox" });
   #hexChoice = h("label", { class: "check" }, this.#isHex, "in hex");
@@ -107,11 +112,15 @@ export class KeyExplorer {
   // Only the latest request of each kind may show its reply.
   #latest = { list: 0, read: 0 };
 
-  page({ me, buckets, showsOwnBuckets }, wanted) {
-    if (!buckets) return empty("Loading…");
-    const isListed = (name) => showsOwnBuckets || !isOfNodes(name) || name === wanted;
-    const names = buckets.map(({ bucket }) => bucket.name).filter((name) => mayRead(me, name) && isListed(name));
-    if (names.length === 0) {
+  /** The name of the bucket for an address that has none: the bucket of the last visit, or the first one. */
+  defaultBucket(state) {
+    const names = offeredBuckets(state, this.#shown?.name);
+    return names.find((name) => name === this.#shown?.name) ?? names.find((name) => !isOfNodes(name)) ?? names[0];
+  }
+
+  page(state, wanted) {
+    const { me, buckets } = state;
+    if (!wanted) {
       const command = h("code", {}, `cartwheel user grant ${me.user} read --bucket NAME`);
       return card(
         "No access",
@@ -119,14 +128,17 @@ export class KeyExplorer {
         empty("You may not read any bucket. An administrator can change that with ", command, "."),
       );
     }
+    const unreadable = unreadableCard(state, wanted);
+    if (unreadable) {
+      this.#close();
+      return unreadable;
+    }
     patch(
       this.#bucket,
-      names.map((name) => h("option", { "data-key": name }, name)),
+      offeredBuckets(state, wanted).map((name) => h("option", { "data-key": name }, name)),
     );
-    const ordinary = names.find((name) => !isOfNodes(name));
-    const chosen = [wanted, this.#shown?.name, ordinary, names[0]].find((name) => names.includes(name));
-    const { bucket } = buckets.find(({ bucket }) => bucket.name === chosen);
-    this.#isWritable = mayWrite(me, chosen);
+    const { bucket } = buckets.find(({ bucket }) => bucket.name === wanted);
+    this.#isWritable = mayWrite(me, wanted);
     // A bucket that was created again under its name has a new id, and may be of another kind.
     if (bucket.name !== this.#shown?.name || bucket.id !== this.#shown.id) this.#open(bucket);
     // The history may have been turned on or off.
@@ -147,13 +159,28 @@ export class KeyExplorer {
     );
   }
 
+  /** Only the address opens a bucket, so the list keeps naming the open one until then. */
+  #switchBucket() {
+    const name = this.#bucket.value;
+    this.#bucket.value = this.#shown.name;
+    location.hash = `keys/${name}`;
+  }
+
+  /** Forgets the bucket, and the replies that are still due. */
+  #close() {
+    this.#shown = null;
+    this.#latest.list += 1;
+    this.#latest.read += 1;
+    this.#result.replaceChildren();
+  }
+
   #open(bucket) {
+    this.#close();
     this.#shown = bucket;
     this.#bucket.value = bucket.name;
     this.#key.placeholder = bucket.table ? keyExample(bucket.table) : "";
     this.#hexChoice.hidden = Boolean(bucket.table);
     this.#query.open(bucket);
-    this.#latest.read += 1;
     this.#result.replaceChildren(card("Values", null, empty("Choose a key, or type one.")));
     this.#list.replaceChildren(empty("Loading…"));
     this.#showKeys(null);
@@ -203,10 +230,11 @@ export class KeyExplorer {
     const request = ++this.#latest.read;
     // Without the rows of a map, the page would shrink and scroll under the pointer.
     if (!earlierRows) this.#result.replaceChildren(card("Values", null, empty("Reading…")));
-    const content = await readKey(this.#shown, key, context).then(
+    const bucket = this.#shown;
+    const content = await readKey(bucket, key, context).then(
       (reply) => [
-        this.#valuesCard(key, reply, request, earlierRows),
-        this.#shown.history_ms > 0 && new KeyHistory(this.#shown, key).root,
+        this.#valuesCard(bucket, key, reply, request, earlierRows),
+        bucket.history_ms > 0 && new KeyHistory(bucket, key).root,
         reply.explain && explainCard(reply.explain),
       ],
       (error) => failure(error.message),
@@ -215,11 +243,10 @@ export class KeyExplorer {
     this.#result.replaceChildren();
     patch(this.#result, content);
     // The items of a query may fill the screen above the result.
-    if (this.#shown.partitioned && !earlierRows) this.#result.firstChild.scrollIntoView({ block: "nearest" });
+    if (bucket.partitioned && !earlierRows) this.#result.firstChild.scrollIntoView({ block: "nearest" });
   }
 
-  #valuesCard(asked, reply, request, earlierRows) {
-    const bucket = this.#shown;
+  #valuesCard(bucket, asked, reply, request, earlierRows) {
     const item = bucket.table && reply.values[0]?.json;
     const key = item ? { ...asked, attributes: keyAttributes(bucket.table, item) } : asked;
     const onWritten = async (context, rows) => {

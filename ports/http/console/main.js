@@ -1,7 +1,7 @@
 // The frame of the console: login, navigation, and whether the data is live.
 
 import { Poller, forgetLogin, get, setLogin } from "./api.js";
-import { bucketsPage } from "./buckets.js";
+import { bucketsPage, unreadableCard } from "./buckets.js";
 import { badge, dropRepeatedPresses, empty, h, muted, nodeName, patch } from "./dom.js";
 import { History } from "./history.js";
 import { jobsPage } from "./jobs.js";
@@ -23,7 +23,7 @@ const PAGES = [
   { name: "jobs", title: "Jobs", draw: jobsPage, feeds: ["jobs", "repair"] },
   { name: "slow", title: "Slow", draw: slowPage, feeds: ["slow"] },
   { name: "buckets", title: "Buckets", draw: bucketsWithChanges, feeds: ["sizes"] },
-  { name: "keys", title: "Keys", draw: (state, bucket) => state.explorer.page(state, bucket), feeds: [] },
+  { name: "keys", title: "Keys", draw: keysPage, feeds: [] },
 ];
 
 const main = document.querySelector("main");
@@ -36,19 +36,44 @@ const session = document.querySelector("#session");
 /** Everything that the console knows, with the last reply of each feed under the feed's name. Null before a login. */
 let state = null;
 
-/** The address is `#PAGE` or `#PAGE/ARGUMENT`. */
+/** The address that is shown: `#PAGE` or `#PAGE/ARGUMENT`. `location.hash` changes before the console is told. */
+let address = location.hash;
+
 function route() {
-  const [name, argument] = location.hash.slice(1).split("/");
-  return { page: PAGES.find((page) => page.name === name) ?? PAGES[0], argument };
+  const [name, ...rest] = address.slice(1).split("/");
+  return { page: PAGES.find((page) => page.name === name) ?? PAGES[0], argument: unescaped(rest.join("/")) };
+}
+
+function unescaped(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+function keysPage(state, wanted) {
+  if (!state.buckets) return empty("Loading…");
+  const name = wanted || state.explorer.defaultBucket(state);
+  // The address must name the bucket, or another bucket would take its place after a deletion or a reload.
+  if (name && !wanted && address === location.hash) {
+    address = `#keys/${name}`;
+    history.replaceState(null, "", address);
+  }
+  return state.explorer.page(state, name);
 }
 
 function bucketsWithChanges(state, name) {
-  if (name && state.buckets) {
-    // The node explains a name that is not in the list.
-    const bucket = state.buckets.find(({ bucket }) => bucket.name === name)?.bucket ?? { name };
-    state.changes ??= new ChangeView(bucket, draw);
+  const list = bucketsPage(state, toggleOwnBuckets);
+  if (!name || !state.buckets) return list;
+  const unreadable = unreadableCard(state, name);
+  if (unreadable) {
+    delete state.changes;
+    return [unreadable, list];
   }
-  return [state.changes?.card(), bucketsPage(state, toggleOwnBuckets)];
+  const { bucket } = state.buckets.find(({ bucket }) => bucket.name === name);
+  state.changes ??= new ChangeView(bucket, draw);
+  return [state.changes.card(), list];
 }
 
 function toggleOwnBuckets() {
@@ -195,6 +220,7 @@ function draw() {
 }
 
 function navigate() {
+  address = location.hash;
   if (!state) return;
   // A feed that is no longer polled would be out of date when its page is opened again.
   const unwanted = PAGES.flatMap((page) => page.feeds).filter((name) => !wantedFeeds().includes(name));
