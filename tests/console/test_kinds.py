@@ -24,7 +24,7 @@ def test_the_fields_of_a_map_are_set_incremented_and_removed(open_cluster, page)
     expect(fields).to_contain_text("not found")
 
     update_field(page, "set", MARKUP, MARKUP)
-    expect(rows).to_have_text([f"{MARKUP}value{MARKUP}Remove"])
+    expect(rows).to_have_text([f"{MARKUP}value{MARKUP}EditRemove"])
     update_field(page, "increment", "milk", str(2**53 + 1))
     expect(rows.filter(has_text="milk")).to_have_text(f"milkcounter{2**53 + 1}Remove")
     update_field(page, "increment", "milk", "1.5")

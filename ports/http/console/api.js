@@ -7,6 +7,8 @@ const LISTING_MS = 20_000;
 
 // The password lives in this variable only: a reload forgets it, and no other page can make the browser send it.
 let authorization = null;
+// How far the cluster time is ahead of the browser's clock. Each reply of the key-value API, such as a listing, tells.
+let clockOffsetMs = 0;
 
 /** A request without a useful reply. `status` is 0 if the node did not reply at all. */
 export class ApiError extends Error {
@@ -32,6 +34,11 @@ export function forgetLogin() {
   authorization = null;
 }
 
+/** The time by which values expire, in milliseconds since 1970. */
+export function clusterTime() {
+  return Date.now() + clockOffsetMs;
+}
+
 async function exchange(path, { method, headers, body } = {}) {
   try {
     const response = await fetch(path, {
@@ -43,6 +50,8 @@ async function exchange(path, { method, headers, body } = {}) {
       cache: "no-store",
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
+    const time = response.headers.get("Cartwheel-Time");
+    if (time) clockOffsetMs = Number(time) - Date.now();
     return { response, text: await response.text() };
   } catch (error) {
     throw new ApiError(
@@ -153,9 +162,10 @@ export async function readStoredItem(bucket, key) {
 }
 
 /** Sends a write once, and returns its context. */
-async function write(bucket, key, request) {
+async function write(bucket, key, request, ttl) {
   const inDoubt = "The write may have taken effect: read the key before you repeat the write.";
-  const { response, text } = await exchange(`${bucketPath(bucket)}/keys/${keyPath(key)}`, request).catch((error) => {
+  const path = `${bucketPath(bucket)}/keys/${keyPath(key)}${ttl ? `&ttl=${ttl}` : ""}`;
+  const { response, text } = await exchange(path, request).catch((error) => {
     throw new ApiError(0, `${error.message} ${inDoubt}`);
   });
   if (response.ok) return response.headers.get("Cartwheel-Context");
@@ -176,8 +186,9 @@ export function deleteItem(bucket, key, version) {
   return write(bucket, key, { method: "DELETE", headers: { "If-Match": `"${version}"` } });
 }
 
-export function updateMap(bucket, key, body) {
-  return write(bucket, key, { method: "POST", headers: { "Content-Type": "application/json" }, body });
+/** Without `ttl`, the fields that are set get the time to live of the bucket. */
+export function updateMap(bucket, key, body, ttl) {
+  return write(bucket, key, { method: "POST", headers: { "Content-Type": "application/json" }, body }, ttl);
 }
 
 /** What the console polls: each feed with the time between two of its requests, if that is more than one round. */

@@ -166,6 +166,21 @@ export function dropRepeatedPresses() {
   addEventListener("keydown", (event) => event.repeat && event.key === "Enter" && drop(event, "button, input"), true);
 }
 
+/** An input of one line would turn each line break into a space, and so name another key or field. */
+export function refuseLineBreaks() {
+  const refuse = (event, transfer) => {
+    const input = event.target;
+    if (input.type !== "text" || !/[\r\n][^\r\n]/.test(transfer.getData("text/plain"))) return;
+    event.preventDefault();
+    input.setCustomValidity("Nothing was inserted: the text has several lines, and this input holds one.");
+    input.reportValidity();
+    const clear = () => input.setCustomValidity("");
+    for (const type of ["keydown", "input", "blur"]) input.addEventListener(type, clear, { once: true });
+  };
+  addEventListener("paste", (event) => refuse(event, event.clipboardData));
+  addEventListener("drop", (event) => refuse(event, event.dataTransfer));
+}
+
 // Numbers as text. A missing number gives null, which a table shows as a dash.
 
 const orNull = (format) => (value) => (value == null ? null : format(value));

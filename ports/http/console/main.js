@@ -2,7 +2,7 @@
 
 import { Poller, forgetLogin, get, setLogin } from "./api.js";
 import { bucketsPage, unreadableCard } from "./buckets.js";
-import { badge, dropRepeatedPresses, empty, h, muted, nodeName, patch } from "./dom.js";
+import { badge, dropRepeatedPresses, empty, h, muted, nodeName, patch, refuseLineBreaks } from "./dom.js";
 import { History } from "./history.js";
 import { jobsPage } from "./jobs.js";
 import { ChangeView, KeyExplorer } from "./keys.js";
@@ -240,6 +240,7 @@ function onVisibilityChange() {
 }
 
 dropRepeatedPresses();
+refuseLineBreaks();
 loginForm.addEventListener("submit", logIn);
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", onVisibilityChange);

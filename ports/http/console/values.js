@@ -1,12 +1,13 @@
 // Keys and values as text, as hex and as JSON.
 
 import { fromBase64 } from "./api.js";
-import { badge, card, empty, facts, h, muted, patch, plural, size } from "./dom.js";
+import { badge, card, empty, facts, failure, h, muted, patch, plural, size } from "./dom.js";
 
 // A browser takes seconds to lay out megabytes of text.
 const [TEXT_CHARACTERS_MAX, HEX_BYTES_MAX] = [65536, 4096];
 const HEX_ROW = 16;
 const PREVIEW_LENGTH = 160;
+export const BAD_HEX = "A value in hex has two digits for each byte, as in 00ff.";
 const SORTED_SET = "application/vnd.cartwheel.redis-zset";
 
 // Bytes as text
@@ -59,7 +60,8 @@ export function spell({ bytes, typed, attributes }) {
 export function typedBytes(text, isHex) {
   if (!isHex) return new TextEncoder().encode(text);
   const digits = text.replace(/\s/g, "");
-  return /^([0-9a-f]{2})+$/i.test(digits) ? Uint8Array.from(digits.match(/../g), (pair) => parseInt(pair, 16)) : null;
+  if (digits === "" || digits.length % 2 === 1 || /[^0-9a-f]/i.test(digits)) return null;
+  return Uint8Array.from(digits.match(/../g), (pair) => parseInt(pair, 16));
 }
 
 export function listedKey(listed, attributes) {
@@ -106,8 +108,10 @@ export function fieldsOf(values) {
     const bytes = bytesOf(value);
     const text = asText(bytes);
     const shown = text ?? [muted("hex "), asHex(bytes.subarray(0, HEX_BYTES_MAX))];
-    const isCut = text === null && bytes.length > HEX_BYTES_MAX;
-    return { type, name, shown: [shown, isCut && "…"], short: shortValue(value), expires_ms: value.expires_ms };
+    const isHex = text === null;
+    const isCut = isHex && bytes.length > HEX_BYTES_MAX;
+    const { expires_ms } = value;
+    return { type, name, bytes, isHex, shown: [shown, isCut && "…"], short: shortValue(value), expires_ms };
   });
 }
 
@@ -136,6 +140,62 @@ function valueBody(bytes, isHex) {
         " returns the whole value.",
       ),
   ];
+}
+
+/** The bytes as the text of a text area, or null. A text area would turn each carriage return into a line feed. */
+function asEditableText(bytes) {
+  return bytes.includes(0x0d) ? null : asText(bytes);
+}
+
+/** A text area for any bytes, with a box that switches it between text and hex. */
+export class BytesInput {
+  area;
+  hexChoice;
+  /** Says why the bytes stay in hex. */
+  remark = h("div", { class: "outcome" });
+  #isHex = h("input", { type: "checkbox" });
+
+  /** With `bytes`, the box converts the text. Without, the box only says how the typed text is meant. */
+  constructor(attributes, bytes) {
+    this.area = h("textarea", { autocapitalize: "none", spellcheck: "false", ...attributes });
+    this.hexChoice = h("label", { class: "check" }, this.#isHex, "as hex");
+    if (!bytes) return;
+    this.#show(bytes, false);
+    this.#isHex.onchange = () => this.#convert();
+  }
+
+  get isHex() {
+    return this.#isHex.checked;
+  }
+
+  /** Null if the text is not valid hex. */
+  get bytes() {
+    return this.#bytesAs(this.isHex);
+  }
+
+  holds(bytes) {
+    const own = this.bytes;
+    return own?.length === bytes.length && own.every((byte, index) => byte === bytes[index]);
+  }
+
+  #bytesAs(isHex) {
+    return isHex && this.area.value.trim() === "" ? new Uint8Array() : typedBytes(this.area.value, isHex);
+  }
+
+  #show(bytes, isHex) {
+    const text = isHex ? null : asEditableText(bytes);
+    this.area.value = text ?? asHex(bytes, " ");
+    this.#isHex.checked = text === null;
+  }
+
+  #convert() {
+    const wantsHex = this.isHex;
+    const bytes = this.#bytesAs(!wantsHex);
+    if (bytes) this.#show(bytes, wantsHex);
+    else this.#isHex.checked = true;
+    const cause = "These bytes have no exact form as text. To replace them with text, delete them first.";
+    patch(this.remark, this.isHex !== wantsHex && failure(bytes ? cause : BAD_HEX));
+  }
 }
 
 /** A time to live can reach beyond the range of a `Date`. */
