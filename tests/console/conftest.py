@@ -71,12 +71,28 @@ def expected_logs():
 
 
 @pytest.fixture
-def page(context, expected_logs):
-    """A page that fails its test on any exception, dialog, or logged error, which includes violations of the CSP."""
+def answers():
+    """The answers to the dialogs that a test expects, in their order: True accepts a dialog."""
+    return []
+
+
+@pytest.fixture
+def page(context, expected_logs, answers):
+    """A page that fails its test on any exception, unexpected dialog, or logged error, even one of the CSP."""
+
+    def answer(dialog):
+        if not answers:
+            problems.append(f"dialog: {dialog.message}")
+        if answers and answers.pop(0):
+            dialog.accept()
+        else:
+            dialog.dismiss()
+
     page = context.new_page()
     problems = []
     page.on("console", lambda message: message.type == "error" and problems.append(message.text))
     page.on("pageerror", lambda error: problems.append(error.stack))
-    page.on("dialog", lambda dialog: (problems.append(f"dialog: {dialog.message}"), dialog.dismiss()))
+    page.on("dialog", answer)
     yield page
+    assert answers == [], "a question was not asked"
     assert [problem for problem in problems if not any(re.search(log, problem) for log in expected_logs)] == []

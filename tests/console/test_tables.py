@@ -129,7 +129,7 @@ def test_an_edit_keeps_the_types_that_plain_json_lacks(table, page):
         assert table.get("ada", order) == item | {"state": {"S": "paid"}}
 
 
-def test_a_write_fails_if_the_item_has_changed_since_it_was_read(table, page, expected_logs):
+def test_a_write_fails_if_the_item_has_changed_since_it_was_read(table, page, expected_logs, answers):
     expected_logs.append("status of 412")
     page.goto(table.url)
     refusal = section(page, "Values").get_by_role("alert")
@@ -145,6 +145,7 @@ def test_a_write_fails_if_the_item_has_changed_since_it_was_read(table, page, ex
     item = table.put("ada", 1, state={"S": "sent"})
     edit(page, "open", "paid")
     expect(refusal).to_contain_text("the item has changed")
+    answers.append(True)
     for name in ["Cancel", "Delete", "Delete this item"]:
         press(page, name)
     expect(refusal).to_contain_text("the item has changed")

@@ -126,8 +126,10 @@ export function pager(next, cursor, show) {
   );
 }
 
-/** Runs one action of `controls` at a time, so that a double click writes once. An error appears in `outcome`. */
+/** Runs one action of `controls` at a time. An error appears in `outcome`. */
 export function submitter(controls, outcome) {
+  // Text that is typed during a write would be neither written nor kept.
+  controls.addEventListener("beforeinput", (event) => controls.ariaBusy === "true" && event.preventDefault());
   return async (action) => {
     if (controls.ariaBusy === "true") return;
     controls.ariaBusy = "true";
@@ -148,6 +150,78 @@ export function bar(fraction, label, tone = "busy") {
 /** Sets the `commands` in a message of the node as code. */
 export function withCode(text) {
   return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
+// Drafts: what the user has typed into an editor, and has not saved.
+
+const editors = new WeakMap();
+/** The drafts whose editors were closed by an event that the user could not be asked about. */
+const rescued = new Set();
+
+/** Registers an editor. `text()` is its draft, or null without a change; `discard()` drops the draft. */
+export function holdsDraft(element, title, text, discard) {
+  element.dataset.editor = "";
+  editors.set(element, { element, title, text, discard });
+  return element;
+}
+
+function openDrafts() {
+  const open = Array.from(document.querySelectorAll("[data-editor]"), (element) => editors.get(element));
+  return open.filter(({ text }) => text() !== null);
+}
+
+export function hasDrafts() {
+  return rescued.size > 0 || openDrafts().length > 0;
+}
+
+function agreesToDrop(drafts) {
+  const titles = drafts.map(({ title }) => title).join(", and to ");
+  return drafts.length === 0 || confirm(`Discard your unsaved changes to ${titles}?`);
+}
+
+/** Drops the drafts of the editors that `isAffected` picks, if the user agrees. False if a draft has to stay. */
+export function dropDrafts(isAffected = () => true) {
+  const drafts = openDrafts().filter(({ element }) => isAffected(element));
+  if (!agreesToDrop(drafts)) return false;
+  for (const { discard } of drafts) discard();
+  return true;
+}
+
+/** Like `dropDrafts`, with the rescued drafts. */
+export function dropAllDrafts() {
+  if (!agreesToDrop([...openDrafts(), ...rescued])) return false;
+  discardOpenDrafts();
+  forgetRescuedDrafts();
+  return true;
+}
+
+/** Drops the open drafts without a question, for a caller that has saved them. */
+export function discardOpenDrafts() {
+  for (const { discard } of openDrafts()) discard();
+}
+
+/** Keeps the text of the open drafts, for a caller that has to close their editors. */
+export function rescueDrafts() {
+  for (const { title, text } of openDrafts()) rescued.add({ title, text: text() });
+  discardOpenDrafts();
+}
+
+export function forgetRescuedDrafts() {
+  rescued.clear();
+}
+
+export function rescuedDraftsCard(onChange) {
+  const view = (draft) => {
+    const onclick = () => {
+      if (agreesToDrop([draft])) rescued.delete(draft);
+      onChange();
+    };
+    const discard = h("button", { class: "small", onclick }, "Discard");
+    const head = h("div", { class: "card-head" }, h("h3", {}, `Changes to ${draft.title}`), discard);
+    return h("article", { class: "value" }, head, h("pre", {}, draft.text));
+  };
+  const cause = "the editor was closed, because its bucket was deleted or truncated, or your access ended";
+  return rescued.size > 0 && card("Unsaved drafts", cause, [...rescued].map(view));
 }
 
 // Gestures

@@ -3,7 +3,24 @@
 
 import { listKeys, readChanges, readKey } from "./api.js";
 import { isOfNodes, mayRead, mayWrite, unreadableCard } from "./buckets.js";
-import { badge, card, count, empty, facts, failure, h, nodeName, pager, patch, plural, svg, table } from "./dom.js";
+import {
+  badge,
+  card,
+  count,
+  discardOpenDrafts,
+  dropDrafts,
+  empty,
+  facts,
+  failure,
+  h,
+  nodeName,
+  pager,
+  patch,
+  plural,
+  rescueDrafts,
+  svg,
+  table,
+} from "./dom.js";
 import { KeyHistory } from "./key_history.js";
 import { mapCard } from "./maps.js";
 import { QueryView } from "./query.js";
@@ -168,6 +185,7 @@ export class KeyExplorer {
 
   /** Forgets the bucket, and the replies that are still due. */
   #close() {
+    rescueDrafts();
     this.#shown = null;
     this.#latest.list += 1;
     this.#latest.read += 1;
@@ -213,12 +231,14 @@ export class KeyExplorer {
   }
 
   #choose(key) {
+    if (!dropDrafts()) return;
     ({ text: this.#key.value, isHex: this.#isHex.checked } = spell(key));
     this.#read(key);
   }
 
   #submit(event) {
     event.preventDefault();
+    if (!dropDrafts()) return;
     if (this.#shown.table) return this.#read(typedItemKey(this.#shown.table, this.#key.value));
     const bytes = typedBytes(this.#key.value, this.#isHex.checked);
     if (bytes) return this.#read({ bytes });
@@ -251,6 +271,7 @@ export class KeyExplorer {
     const key = item ? { ...asked, attributes: keyAttributes(bucket.table, item) } : asked;
     const onWritten = async (context, rows) => {
       if (request !== this.#latest.read) return;
+      discardOpenDrafts();
       const reading = this.#read(key, context, rows);
       // The button that was pressed is gone, and the keyboard must not start over at the top.
       this.#result.focus({ preventScroll: true });
@@ -258,7 +279,8 @@ export class KeyExplorer {
       this.#query.refresh();
       await reading;
     };
-    const target = this.#isWritable && { bucket, key, onWritten };
+    const title = `${spell(key).text} in ${bucket.name}`;
+    const target = this.#isWritable && { bucket, key, title, onWritten };
     if (bucket.value_type === "map") return mapCard(key, reply, target, earlierRows);
     return valuesCard(key, reply, bucket.table && target && itemEditor(reply, target));
   }

@@ -2,7 +2,22 @@
 
 import { Poller, forgetLogin, get, setLogin } from "./api.js";
 import { bucketsPage, unreadableCard } from "./buckets.js";
-import { badge, dropRepeatedPresses, empty, h, muted, nodeName, patch, refuseLineBreaks } from "./dom.js";
+import {
+  badge,
+  dropAllDrafts,
+  dropDrafts,
+  dropRepeatedPresses,
+  empty,
+  forgetRescuedDrafts,
+  h,
+  hasDrafts,
+  muted,
+  nodeName,
+  patch,
+  refuseLineBreaks,
+  rescueDrafts,
+  rescuedDraftsCard,
+} from "./dom.js";
 import { History } from "./history.js";
 import { jobsPage } from "./jobs.js";
 import { ChangeView, KeyExplorer } from "./keys.js";
@@ -35,6 +50,8 @@ const session = document.querySelector("#session");
 
 /** Everything that the console knows, with the last reply of each feed under the feed's name. Null before a login. */
 let state = null;
+/** The user of the last login, who alone may see the drafts that outlived it. */
+let lastUser = null;
 
 /** The address that is shown: `#PAGE` or `#PAGE/ARGUMENT`. `location.hash` changes before the console is told. */
 let address = location.hash;
@@ -89,6 +106,8 @@ function wantedFeeds() {
 
 async function enter() {
   const me = await get("/api/v1/whoami");
+  if (me.user !== lastUser) forgetRescuedDrafts();
+  lastUser = me.user;
   const poller = new Poller(wantedFeeds, onRound);
   state = {
     me,
@@ -107,6 +126,7 @@ async function enter() {
 }
 
 function showLogin(message) {
+  rescueDrafts();
   state?.poller.stop();
   state = null;
   forgetLogin();
@@ -115,6 +135,10 @@ function showLogin(message) {
   loginError.textContent = message;
   loginForm.hidden = false;
   loginForm.elements.user.focus();
+}
+
+function logOut() {
+  if (dropAllDrafts()) showLogin("");
 }
 
 async function logIn(event) {
@@ -203,7 +227,7 @@ function drawHeader(current, live) {
     session,
     h("span", { role: "status" }, badge(verdict.tone, verdict.title)),
     muted(`${live === "live" ? "live from" : "waiting for"} ${nodeName(node)}`),
-    user !== null && [h("span", { class: "user" }, user), h("button", { onclick: () => showLogin("") }, "Log out")],
+    user !== null && [h("span", { class: "user" }, user), h("button", { onclick: logOut }, "Log out")],
   );
 }
 
@@ -216,10 +240,12 @@ function draw() {
   patch(notice, live === "lost" ? lostNotice() : failedFeedsNotice());
   main.classList.toggle("stale", !state.isLive);
   const content = state.heardAt ? page.draw(state, argument) : empty("Loading…");
-  patch(main, h("h1", { class: "unseen" }, page.title), content);
+  patch(main, h("h1", { class: "unseen" }, page.title), rescuedDraftsCard(draw), content);
 }
 
 function navigate() {
+  // A change of the address can't be cancelled, only undone.
+  if (!dropDrafts()) return history.pushState(null, "", address);
   address = location.hash;
   if (!state) return;
   // A feed that is no longer polled would be out of date when its page is opened again.
@@ -243,6 +269,9 @@ dropRepeatedPresses();
 refuseLineBreaks();
 loginForm.addEventListener("submit", logIn);
 addEventListener("hashchange", navigate);
+addEventListener("beforeunload", (event) => {
+  if (hasDrafts()) event.preventDefault();
+});
 document.addEventListener("visibilitychange", onVisibilityChange);
 // A frozen node ends no round, so only a timer can notice that the data has grown old.
 setInterval(() => state && !document.hidden && liveness() !== "live" && draw(), 500);

@@ -1,7 +1,7 @@
 // The fields of a map, and the forms that change them.
 
 import { clusterTime, toBase64, updateMap } from "./api.js";
-import { badge, card, empty, h, plural, submitter, table } from "./dom.js";
+import { badge, card, dropDrafts, empty, h, holdsDraft, plural, submitter, table } from "./dom.js";
 import { BAD_HEX, BytesInput, expiryText, fieldsOf, keyLabel, typedBytes } from "./values.js";
 
 function setBody(name, { bytes, isHex, area }) {
@@ -26,7 +26,7 @@ function checkNotRetyped(field, { isHex, area }) {
   );
 }
 
-function fieldForm({ fields, update }) {
+function fieldForm({ fields, title, update }) {
   const operation = h("select", { id: "operation" }, h("option", {}, "set"), h("option", {}, "increment"));
   const name = h("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", required: true });
   const value = new BytesInput({ rows: 1 });
@@ -38,9 +38,9 @@ function fieldForm({ fields, update }) {
   };
   const onsubmit = (event) => {
     event.preventDefault();
-    update(change);
+    update(change, form);
   };
-  return h(
+  const form = h(
     "form",
     { class: "lookup", onsubmit },
     h("div", { class: "field" }, h("label", { for: "operation" }, "Operation"), operation),
@@ -49,6 +49,8 @@ function fieldForm({ fields, update }) {
     value.hexChoice,
     h("button", { class: "primary" }, "Apply"),
   );
+  const draft = () => (name.value || value.area.value ? `${name.value}: ${value.area.value}` : null);
+  return holdsDraft(form, title, draft, () => form.reset());
 }
 
 /** The time to live with which a write leaves the field's expiry as it is. */
@@ -60,18 +62,21 @@ function remainingTtl({ name, expires_ms }) {
 }
 
 /** The editor of one value. It writes nothing unless the bytes have changed. */
-function fieldEditor(field, { update }, close) {
+function fieldEditor(field, { title, update }, close) {
   const value = new BytesInput({ "aria-label": `Value of ${field.name}`, rows: 3 }, field.bytes);
   const change = () => ({ body: setBody(field.name, value), ttl: remainingTtl(field) });
-  const save = () => (value.holds(field.bytes) ? close() : update(change));
+  const save = () => (value.holds(field.bytes) ? close() : update(change, editor));
+  const cancel = () => dropDrafts((other) => other === editor) && close();
   const actions = h(
     "div",
     { class: "actions" },
     h("button", { class: "small primary", onclick: save }, "Save"),
-    h("button", { class: "small", onclick: close }, "Cancel"),
+    h("button", { class: "small", onclick: cancel }, "Cancel"),
     value.hexChoice,
   );
-  return h("div", { class: "editor" }, value.area, actions, value.remark);
+  const editor = h("div", { class: "editor" }, value.area, actions, value.remark);
+  const draft = () => (value.holds(field.bytes) ? null : value.area.value);
+  return holdsDraft(editor, `the field ${field.name} of ${title}`, draft, close);
 }
 
 /** A row with the content of its cells `value` and `actions`. */
@@ -119,9 +124,11 @@ export function mapCard(key, { values }, target, earlierRows = []) {
   const rows = rowsOf(fields, earlierRows);
   const [controls, outcome] = [h("div", { class: "stack" }), h("div", { class: "outcome" })];
   const submit = submitter(controls, outcome);
-  const update = (change) =>
+  const update = (change, editor) =>
     submit(async () => {
       const { body, ttl } = change();
+      // The card is built anew after the write, without the drafts of its other editors.
+      if (!dropDrafts((other) => other !== editor)) return;
       await target.onWritten(await updateMap(target.bucket, key, body, ttl), rows);
     });
   const columns = [
@@ -130,7 +137,7 @@ export function mapCard(key, { values }, target, earlierRows = []) {
     { title: "Value", class: "wide", cell: ({ value }) => value },
     target && { title: h("span", { class: "unseen" }, "Action"), class: "number", cell: ({ actions }) => actions },
   ];
-  const map = { fields, update };
+  const map = { fields, title: target.title, update };
   const shownRows = rows.map((row) => withCells(row, map));
   controls.append(
     rows.length

@@ -1,7 +1,7 @@
 // DynamoDB tables: the schema, typed keys, and the editor of an item.
 
 import { deleteItem, putItem, readStoredItem } from "./api.js";
-import { badge, card, facts, h, muted, submitter, table } from "./dom.js";
+import { badge, card, dropDrafts, facts, h, holdsDraft, muted, submitter, table } from "./dom.js";
 
 const PROJECTIONS = { all: "all attributes", keys_only: "keys only" };
 /** The types that plain JSON shows as arrays and strings. */
@@ -117,7 +117,7 @@ async function draftOf({ values: [value] }, { bucket, key }) {
 
 /** Buttons that put or delete an item. Both writes fail if the item has changed since `reply`. */
 export function itemEditor(reply, target) {
-  const { bucket, key, onWritten } = target;
+  const { bucket, key, title, onWritten } = target;
   const version = reply.values.length ? reply.version : null;
   const [controls, outcome] = [h("div", { class: "stack" }), h("div", { class: "outcome" })];
   const submit = submitter(controls, outcome);
@@ -128,10 +128,12 @@ export function itemEditor(reply, target) {
     controls.replaceChildren(...children);
     controls.querySelector("textarea, button").focus();
   };
-  const cancel = () => button("Cancel", () => show(choices()));
+  const close = () => show(choices());
+  const cancel = () => button("Cancel", () => dropDrafts() && close());
   const edit = async () => {
     const { text, remark } = await draftOf(reply, target);
     const area = h("textarea", { "aria-label": "Item", rows: 12, spellcheck: "false" }, text);
+    holdsDraft(area, title, () => (area.value === text ? null : area.value), close);
     // The node gets the text itself, since a parser here could round its numbers.
     const save = () => submit(() => putItem(bucket, key, version, area.value).then(onWritten));
     show(area, actions(button("Save", save, "primary"), cancel(), muted(remark)));
