@@ -39,7 +39,7 @@ impl ProcessCluster {
         let own = if node > self.founders { addresses(node).join("\n") } else { String::new() };
         let (id, data) = (self.id, self.data_dir(node));
         let cluster =
-            format!("id = \"{id:032x}\"\nsecret = \"{id:032x}\"\nfounding_version = 3\nmembers = [\n{members}]");
+            format!("id = \"{id:032x}\"\nsecret = \"{id:032x}\"\nfounding_version = 4\nmembers = [\n{members}]");
         let text = format!("[node]\nid = {node}\n{own}\ndata_dir = {data:?}\n[cluster]\n{cluster}\n");
         fs::write(self.config(node), text)
     }

@@ -11,13 +11,17 @@ use crate::version::Generation;
 
 /// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
 /// long as rolling upgrades need the old version.
-pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 
 /// The cluster versions in which this build can be a node. Clients may still speak protocol version 1.
 pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: 2, ..PROTOCOL_VERSIONS };
 
 /// The cluster version of release 1.2, with zstd, the key log, the index of tombstones and erasure.
 pub const VERSION_OF_1_2: u16 = 3;
+
+/// The cluster version of release 2.0, with promises for conditional writes, lost slices, the JSON types of a map's
+/// values, and the times at which users were deleted.
+pub const VERSION_OF_2_0: u16 = 4;
 
 /// Protocol versions, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
