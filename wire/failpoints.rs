@@ -554,6 +554,10 @@ planted_bugs! {
     OvertakeAPendingTransaction,
 /// The commands of a Redis pipeline on different keys run in parallel, also in a database with transactions.
 RunAPipelineInParallel,
+/// A bucket with sloppy quorums is truncated while members are cut off.
+TruncateWithAMajority,
+/// The registers of a slice are served again after a majority of its owners has lost its data.
+ServeLostSlices,
     /// A replica removes the entry of a local index with the record that needs it.
     RemoveALocalEntryAtOnce,
     /// A node purges the removal of an entry although the get of its item has failed.

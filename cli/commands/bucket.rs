@@ -202,6 +202,9 @@ struct Doomed {
     /// Keep nothing that could be restored, also of earlier deletions and truncations of this bucket
     #[arg(long)]
     purge: bool,
+    /// Go on although members are down; one that is only cut off loses the puts that it takes until it is back
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirmation: Confirmation,
 }
@@ -222,7 +225,7 @@ impl Doomed {
         deleted.retain(|bucket| bucket.is_deleted() && bucket.original_name() == self.name);
         for Policy { name, id, .. } in &deleted {
             let (name, change) = (name.clone(), BucketEdit::Delete);
-            client.ask(&BucketChange { name, id: Some(*id), change, request: 0 }).await?;
+            client.ask(&BucketChange { name, id: Some(*id), change, force: false, request: 0 }).await?;
         }
         Ok(!deleted.is_empty())
     }
@@ -318,13 +321,25 @@ impl Action {
                 updated
             }
             Self::Truncate(doomed) => {
-                match doomed.perform(client, async || client.truncate_bucket(&doomed.name).await).await? {
+                let name = &doomed.name;
+                let truncate = async || {
+                    if doomed.force {
+                        client.force_truncate_bucket(name).await
+                    } else {
+                        client.truncate_bucket(name).await
+                    }
+                };
+                match doomed.perform(client, truncate).await? {
                     Some(policy) => policy,
                     None => return Ok(Vec::new()),
                 }
             }
             Self::Delete(doomed) => {
-                doomed.perform(client, async || client.delete_bucket(&doomed.name).await).await?;
+                let name = &doomed.name;
+                let delete = async || {
+                    if doomed.force { client.force_delete_bucket(name).await } else { client.delete_bucket(name).await }
+                };
+                doomed.perform(client, delete).await?;
                 return Ok(Vec::new());
             }
             Self::List { .. } => return list(client).await,

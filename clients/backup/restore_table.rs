@@ -62,7 +62,8 @@ pub async fn prepare(client: &Client, name: &str, indexes: Indexes<'_>) -> Resul
         next.revision = schema.revision.saturating_add(1);
         next.number_new_indexes();
         let change = BucketEdit::Schema(Arc::new(next));
-        match client.ask(&BucketChange { name: name.to_owned(), id: Some(id), change, request: 0 }).await {
+        match client.ask(&BucketChange { name: name.to_owned(), id: Some(id), change, force: false, request: 0 }).await
+        {
             Err(error)
                 if matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) && tries.next().is_some() => {}
             changed => return Ok(changed.map(drop)?),

@@ -85,13 +85,24 @@ impl Client {
         named(self.change_bucket(name, BucketEdit::Update(update)).await?, name)
     }
 
-    /// Deletes all keys of a bucket at once, and returns its policy with its new id. A majority of the members must be
-    /// up.
+    /// Deletes all keys of a bucket at once, and returns its policy with its new id. Every member must be up, or a
+/// majority for a linearizable bucket.
     pub async fn truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
         named(self.change_bucket(name, BucketEdit::Truncate).await?, name)
     }
 
-    /// Deletes a bucket with all its keys. A majority of the members must be up. The bucket `default` can't be deleted.
+    /// Like [`Self::truncate_bucket`], with only a majority up. A member that is cut off loses the puts that it
+/// acknowledges until it hears of the truncation.
+pub async fn force_truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
+    named(self.send_change(name, BucketEdit::Truncate, true).await?, name)
+}
+
+/// Like [`Self::delete_bucket`], with only a majority up, and with the risk of [`Self::force_truncate_bucket`].
+pub async fn force_delete_bucket(&self, name: &str) -> Result<(), Error> {
+    self.send_change(name, BucketEdit::Delete, true).await.map(drop)
+}
+
+/// Deletes a bucket with all its keys, with the same members up as for a truncation. `default` can't be deleted.
     /// The nodes keep a bucket with a history for its retention, as `@deleted.NAME.ID`; deleting that name purges it.
     pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
@@ -104,8 +115,12 @@ impl Client {
     }
 
     async fn change_bucket(&self, name: &str, change: BucketEdit) -> Result<Vec<BucketPolicy>, Error> {
-        let (name, request) = (name.to_owned(), self.command_id());
-        let buckets = self.ask(&BucketChange { name, id: None, change, request }).await?.into_iter();
+        self.send_change(name, change, false).await
+}
+
+async fn send_change(&self, name: &str, change: BucketEdit, force: bool) -> Result<Vec<BucketPolicy>, Error> {
+let (name, request) = (name.to_owned(), self.command_id());
+let buckets = self.ask(&BucketChange { name, id: None, change, force, request }).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
     }
 

@@ -133,7 +133,15 @@ pub async fn delete(session: &Session<'_>, table: &Table, request: u64) -> Resul
 }
 
 async fn edit(session: &Session<'_>, table: &Table, change: BucketEdit, request: u64) -> Result<(), RequestError> {
-    session.command(&BucketChange { name: table.name.clone(), id: Some(BucketId(table.id)), change, request }).await?;
+    session
+        .command(&BucketChange {
+            name: table.name.clone(),
+            id: Some(BucketId(table.id)),
+            change,
+            force: false,
+            request,
+        })
+        .await?;
     Ok(())
 }
 

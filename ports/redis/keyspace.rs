@@ -164,8 +164,13 @@ impl Database<'_> {
             return Ok(Reply::Ok);
         }
         // The fields `id` and `request` deduplicate retries. The truncation is never retried, so both stay unset.
-        let truncate =
-            BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };
+        let truncate = BucketChange {
+            name: self.bucket.name.clone(),
+            id: None,
+            change: BucketEdit::Truncate,
+            force: false,
+            request: 0,
+        };
         self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map_err(errors::of_write)?;
         Ok(Reply::Ok)
     }

@@ -11,7 +11,7 @@ use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
 use crate::message::client::JobKind;
-use crate::message::client::{BucketEdit, JobsChange, RequestError};
+use crate::message::client::{BucketChange, BucketEdit, JobsChange, RequestError};
 use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -189,6 +189,15 @@ impl Ring {
         // Don't wait for the members of an earlier lineage, since a majority of these members is lost.
         let mut epochs = former.filter(|former| former.lineage == state.epoch.lineage).chain([&state.epoch]);
         epochs.try_for_each(|epoch| has_majority(epoch, saved))
+    }
+
+    /// Whether every member must hear of a change before it is reported: a member that is cut off would keep acknowledging
+    /// puts into the old bucket, with itself and the fallbacks beside it as the quorum.
+    pub fn needs_every_member(&self, BucketChange { name, change, force, .. }: &BucketChange) -> bool {
+        matches!(change, BucketEdit::Truncate | BucketEdit::Delete)
+            && !force
+            && self.bucket(name).is_ok_and(|bucket| !bucket.is_linearizable())
+            && !failpoints::is_planted(PlantedBug::TruncateWithAMajority)
     }
 
     /// The layout in which the bucket with this id is changed; `None` if nothing is left to do. `verified` is the cluster

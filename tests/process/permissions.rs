@@ -132,6 +132,7 @@ fn body_without_key(name: &str) -> Bytes {
             name: "default".to_owned(),
             id: None,
             change: BucketEdit::Update(BucketUpdate::default()),
+            force: false,
             request: 0,
         }),
         _ => encode(&true),

@@ -224,8 +224,13 @@ impl Drain<'_> {
         let (source, log) = (self.passes.source()?, &self.passes.log);
         let now = log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
         if source.kept_until().is_some_and(|until| until < now) {
-            let purge =
-                BucketChange { name: source.name.clone(), id: Some(source.id), change: BucketEdit::Delete, request: 0 };
+            let purge = BucketChange {
+                name: source.name.clone(),
+                id: Some(source.id),
+                change: BucketEdit::Delete,
+                force: false,
+                request: 0,
+            };
             tracing::info!(bucket = source.name, "a drainer purges a deleted bucket at the end of its retention");
             return self.gateway.ask(&self.gateway.own_caller(), &purge, 0).await.map(drop);
         }

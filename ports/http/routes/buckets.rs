@@ -11,6 +11,7 @@ use cartwheel::message::client::{
 use cartwheel::quorum::QuorumKind;
 use cartwheel::units::{self, BadUnit};
 use cartwheel::version::ConflictRule;
+use cartwheel_items::Members;
 use hyper::Method;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
@@ -31,6 +32,9 @@ use crate::view::kind_of;
 struct MeantBucket {
     /// The id from the list of buckets. With an id, a retry never deletes keys that were written after the first attempt.
     id: Option<BucketId>,
+    /// Go on although members are down. A member that is only cut off loses the puts that it takes until it is back.
+    #[serde(default)]
+    force: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -95,8 +99,11 @@ async fn create(mut call: Call<'_>) -> Result<Response, Problem> {
     call.ok(&call.ask(&BucketCreate { bucket, request: 0 }).await?)
 }
 
+#[derive(Deserialize, JsonSchema)]
+struct BucketBody(#[schemars(with = "Map<String, Value>")] Members<Value>);
+
 /// A body whose fields may have hyphens, as the options of the command line do.
-fn with_underscores(body: Map<String, Value>) -> Result<Value, Problem> {
+fn with_underscores(BucketBody(Members(body)): BucketBody) -> Result<Value, Problem> {
     let mut fields = Map::new();
     for (name, value) in body {
         if fields.insert(name.replace('-', "_"), value).is_some() {
@@ -108,7 +115,7 @@ fn with_underscores(body: Map<String, Value>) -> Result<Value, Problem> {
 
 /// Checks the fields by the schema, since serde can't refuse the unknown fields of a flattened struct.
 fn parsed<T: DeserializeOwned + JsonSchema>(body: Value) -> Result<T, Problem> {
-    known_fields::check::<T>(&body)?;
+    known_fields::check::<T>(body.to_string().as_bytes())?;
     serde_json::from_value(body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
 }
 
@@ -143,18 +150,13 @@ async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
     }
     let delay_ms = ttl_delay.map(|text| if text == NONE { Ok(0) } else { duration_ms("ttl_delay", &text) });
     update.ttl_delay_ms = agreed(["ttl_delay", "ttl_delay_ms"], delay_ms.transpose()?, update.ttl_delay_ms)?;
-    send(&call, None, BucketEdit::Update(update)).await
+    let (name, change) = (call.bucket.clone(), BucketEdit::Update(update));
+    call.ok(&call.ask(&BucketChange { name, id: None, change, force: false, request: 0 }).await?)
 }
 
 async fn remove(mut call: Call<'_>, change: BucketEdit) -> Result<Response, Problem> {
-    let MeantBucket { id } = call.json().await?;
-    send(&call, id, change).await
-}
-
-async fn send(call: &Call<'_>, id: Option<BucketId>, change: BucketEdit) -> Result<Response, Problem> {
-    let name = call.bucket.clone();
-
-    call.ok(&call.ask(&BucketChange { name, id, change, request: 0 }).await?)
+    let MeantBucket { id, force } = call.json().await?;
+    call.ok(&call.ask(&BucketChange { name: call.bucket.clone(), id, change, force, request: 0 }).await?)
 }
 
 /// The command line's word for no quota and no delay.

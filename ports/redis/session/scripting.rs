@@ -203,7 +203,7 @@ impl Session<'_> {
         gateway.authorize(caller, BucketChange::KIND, Some(SCRIPTS_BUCKET)).map_err(errors::of_read)?;
         if gateway.bucket(SCRIPTS_BUCKET, 0).await.is_ok() {
             let name = SCRIPTS_BUCKET.to_owned();
-            let truncate = BucketChange { name, id: None, change: BucketEdit::Truncate, request: 0 };
+            let truncate = BucketChange { name, id: None, change: BucketEdit::Truncate, force: false, request: 0 };
             gateway.ask(caller, &truncate, 0).await.map_err(errors::of_write)?;
         }
         *self.shared.scripts() = Default::default();

@@ -81,7 +81,7 @@ fn slow_query() -> SlowRequest {
 
 fn change(change: BucketEdit) -> BucketChange {
     let Bucket { name, id, .. } = carts();
-    BucketChange { name, id: Some(id), change, request: 4711 }
+    BucketChange { name, id: Some(id), change, force: false, request: 4711 }
 }
 
 fn update() -> BucketUpdate {

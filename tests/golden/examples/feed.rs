@@ -115,7 +115,10 @@ fn histories() -> Vec<Example> {
             BucketDescription { bucket: bucket.deleted_at(cartwheel::time::WallTime(1_700_000_000_000)) },
         ),
         request("the outbox", Get { part: Some(Part::Outbox), ..get() }),
-        request("a history", BucketChange { name: "orders".into(), id: None, change: update, request: 7 }),
+        request(
+            "a history",
+            BucketChange { name: "orders".into(), id: None, change: update, force: false, request: 7 },
+        ),
         reply::<BucketCreate>("with a history", BucketDescription { bucket }),
         reply::<Status>("with a lagging history", StatusDescription { lagging_histories, ..super::status::status() }),
     ]

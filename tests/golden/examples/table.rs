@@ -47,7 +47,7 @@ fn tables() -> Vec<Example> {
     }];
     vec![
         request("a table", BucketCreate { bucket: table(), request: 4713 }),
-        request("the next schema of a table", BucketChange { name, id: Some(id), change, request: 4711 }),
+        request("the next schema of a table", BucketChange { name, id: Some(id), change, force: false, request: 4711 }),
         reply::<BucketList>("the buckets of a table", buckets.map(|bucket| BucketDescription { bucket }).to_vec()),
         request("the write of an item of a table", Put { operation, ..put() }),
         reply::<Status>("with a lagging index", StatusDescription { lagging_indexes, ..status() }),
@@ -59,7 +59,16 @@ fn streams() -> Vec<Example> {
         let Bucket { name, id, .. } = table();
         let stream = Some(TableStream { view, created_ms: 1_700_000_001_000, first_segment: 12, end });
         let schema = TableSchema { revision: 2, indexes: Vec::new(), stream, is_history_for_stream: true, ..schema() };
-        request(label, BucketChange { name, id: Some(id), change: BucketEdit::Schema(Arc::new(schema)), request: 4711 })
+        request(
+            label,
+            BucketChange {
+                name,
+                id: Some(id),
+                change: BucketEdit::Schema(Arc::new(schema)),
+                force: false,
+                request: 4711,
+            },
+        )
     };
     let end = StreamEnd { time_ms: 1_700_000_002_000, segment: 40 };
     vec![

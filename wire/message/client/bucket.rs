@@ -37,7 +37,8 @@ pub struct BucketDescription {
     pub bucket: Bucket,
 }
 
-/// Updates, truncates or deletes a bucket; a majority of the members has to be up.
+/// Updates, truncates or deletes a bucket; a majority of the members has to be up. The truncation or deletion of a bucket
+/// that is not linearizable needs every member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BucketChange {
@@ -46,6 +47,10 @@ pub struct BucketChange {
     #[serde(default)]
     pub id: Option<BucketId>,
     pub change: BucketEdit,
+    /// Truncates or deletes the bucket although members are down. Such a member may still run, cut off from the others,
+    /// and the puts that it acknowledges until it hears of the change are lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub force: bool,
     /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
     #[serde(default)]
     pub request: u64,
