@@ -117,6 +117,7 @@ export async function listKeys(bucket, cursor, limit) {
   const deadline = Date.now() + LISTING_MS;
   do {
     const query = new URLSearchParams({ cursor: listed.next ?? "", limit: limit - listed.keys.length });
+    query.set("partial", "true");
     const page = await readData(bucket, `${bucketPath(bucket)}/keys?${query}`);
     listed.keys.push(...page.keys);
     listed.attributes.push(...page.keys.map((_, index) => page.attributes?.[index]));
