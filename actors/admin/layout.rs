@@ -231,6 +231,7 @@ impl LayoutAdmin {
             version: ring.active_version(),
             keyspaces: ring.describe_keyspaces(),
             fallbacks: ring.layout().state().epoch.fallbacks,
+            buckets_with_lost_slices: ring.buckets_with_lost_slices(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring.decommissioned(gossip.list()).map(|own| own.node).collect(),

@@ -62,6 +62,7 @@ pub struct MetadataAdmin {
 
 impl MetadataAdmin {
     pub fn routes(self, router: &mut Router) {
+        self.route_lost_slices(router);
         let ring = self.layouts.ring.clone();
         router.route(move |BucketList { with_maps }| {
             let mut buckets = list(&ring.current());
@@ -189,23 +190,23 @@ impl MetadataAdmin {
     async fn change_bucket(
         self,
         request: BucketChange,
-command: CommandId,
-wait: Duration,
-) -> Result<Vec<BucketDescription>, RequestError> {
-let deadlines = self.deadlines(wait);
-self.refresh("changes of buckets").await?;
-let before = self.layouts.ring.current();
-let needs_every_member = before.needs_every_member(&request);
-let BucketChange { name, id, change, .. } = request;
-if needs_every_member
-    && !before.has_applied(command.request)
-    && let Err(silent) = self.push_to(&before, self.members(), deadlines.halved(self.layouts.clock.now())).await
-{
-    let cause = format!(
-        "{silent} may be cut off, and would lose the puts that follow: nothing was changed. Start every member, or pass --force"
-    );
-    return Err(RequestError::LayoutRefused { cause });
-}
+        command: CommandId,
+        wait: Duration,
+    ) -> Result<Vec<BucketDescription>, RequestError> {
+        let deadlines = self.deadlines(wait);
+        self.refresh("changes of buckets").await?;
+        let before = self.layouts.ring.current();
+        let needs_every_member = before.needs_every_member(&request);
+        let BucketChange { name, id, change, .. } = request;
+        if needs_every_member
+            && !before.has_applied(command.request)
+            && let Err(silent) = self.push_to(&before, self.members(), deadlines.halved(self.layouts.clock.now())).await
+        {
+            let cause = format!(
+                "{silent} may be cut off, and would lose the puts that follow: nothing was changed. Start every member, or pass --force"
+            );
+            return Err(RequestError::LayoutRefused { cause });
+        }
         let next = |ring: &Ring| {
             let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
             let now = (self.layouts.cluster_clock.feed_time(), self.layouts.cluster_clock.verified());
@@ -213,10 +214,12 @@ if needs_every_member
         };
         let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         if needs_every_member && let Err(silent) = self.push_to(&ring, self.members(), deadlines).await {
-    let cause = format!("the keys are deleted, but {silent} may still take puts into the old bucket: start every member");
-    return Err(RequestError::LayoutUndecided { cause });
-}
-if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
+            let cause = format!(
+                "the keys are deleted, but {silent} may still take puts into the old bucket: start every member"
+            );
+            return Err(RequestError::LayoutUndecided { cause });
+        }
+        if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
             return Err(deleted_since());
         }
         if matches!(change, BucketEdit::Update(update) if update.history_ms.is_some_and(|ms| ms > 0)) {
@@ -445,25 +448,30 @@ if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
     }
 
     /// The nodes that may serve clients.
-fn members(&self) -> BTreeSet<NodeId> {
-    self.layouts.describe().members.iter().filter(|member| !member.is_gone()).map(|member| member.node).collect()
-}
-
-/// Pushes the layout until each of `nodes` has saved it. Fails with the names of the others once the time is over.
-pub(super) async fn push_to(&self, ring: &Ring, mut nodes: BTreeSet<NodeId>, deadlines: Deadlines) -> Result<(), String> {
-    loop {
-        nodes = &nodes - &self.push(ring, None).await;
-        if nodes.is_empty() {
-            return Ok(());
-        }
-        if self.layouts.clock.now() >= deadlines.last_attempt {
-            return Err(Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", "));
-        }
-        tokio::time::sleep(PAUSE).await;
+    pub(super) fn members(&self) -> BTreeSet<NodeId> {
+        self.layouts.describe().members.iter().filter(|member| !member.is_gone()).map(|member| member.node).collect()
     }
-}
 
-/// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one. A majority must save
+    /// Pushes the layout until each of `nodes` has saved it. Fails with the names of the others once the time is over.
+    pub(super) async fn push_to(
+        &self,
+        ring: &Ring,
+        mut nodes: BTreeSet<NodeId>,
+        deadlines: Deadlines,
+    ) -> Result<(), String> {
+        loop {
+            nodes = &nodes - &self.push(ring, None).await;
+            if nodes.is_empty() {
+                return Ok(());
+            }
+            if self.layouts.clock.now() >= deadlines.last_attempt {
+                return Err(Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", "));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one. A majority must save
     /// the layout, or a node could tell clients that a new bucket does not exist. That majority can vote on the next
     /// change, so the `turn` ends with it.
     async fn push(&self, ring: &Ring, mut turn: Option<MutexGuard<'_, ()>>) -> BTreeSet<NodeId> {

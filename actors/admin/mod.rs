@@ -3,6 +3,7 @@
 mod backup;
 mod commit;
 mod layout;
+mod lost_slices;
 mod metadata;
 mod removal;
 mod ring;

@@ -2,13 +2,15 @@
 //!
 //! The exchanges that follow a fence are those of the jobs `repair`, `rebuild` and `rebalance`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::message::client::{RepairNow, RequestError};
-use cartwheel::message::register::{PromisesRaise, PromisesRaised, RecoveredPromises};
+use cartwheel::message::hello::VERSION_OF_2_0;
+use cartwheel::message::register::{PromisesRaise, PromisesRaised, RecoveredPromises, SlicesLost};
 use cartwheel::node::NodeId;
-use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Round, Stage};
+use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Round, Stage, Voters};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::SliceId;
@@ -16,6 +18,7 @@ use cartwheel::time::Moment;
 use futures::future::join_all;
 
 use super::context::NodeContext;
+use crate::bridge::CallError;
 use crate::shard::AtReplica;
 
 /// The wait after a start or a change of the layout, which doubles up to the longest one.
@@ -93,9 +96,15 @@ impl Fences<'_> {
         if fences.is_empty() {
             return Ok(fences);
         }
-        if fences.iter().any(|fenced| ring.loses_majority(fenced.slice, |owner| lost.contains(&owner))) {
+        let mut slices = BTreeSet::from_iter(fences.iter().map(|fenced| fenced.slice));
+        slices.retain(|slice| ring.loses_majority(*slice, |owner| lost.contains(&owner)));
+        if !slices.is_empty() {
             let lost = Vec::from_iter(lost.iter().map(NodeId::to_string)).join(", ");
             tracing::error!(%lost, "a majority of the owners has lost its data: linearizable buckets may lack writes");
+            // The recovery waits for this record: once it has ended, no store tells of the loss.
+            if ring.active_version() >= VERSION_OF_2_0 {
+                self.0.peers.call(self.0.node, SlicesLost { slices }).await.map_err(CallError::into_refusal)?;
+            }
         }
         let clock = Arc::clone(&self.0.shards.clock);
         let note = move |at: AtReplica<'_>, fences: Vec<Fenced>| {
@@ -125,11 +134,14 @@ impl Fences<'_> {
     /// Serves a step of a fence or of a catch-up.
     pub(super) async fn raise(
         self,
-        PromisesRaise { stage, rounds }: PromisesRaise,
+        PromisesRaise { stage, mut rounds }: PromisesRaise,
     ) -> Result<PromisesRaised, RequestError> {
         let only_asks = rounds.iter().all(|(_, round)| *round == Round(0));
         let ring = self.0.ring();
         let node = self.0.node;
+        if self.0.rebuild.is_rebuilding() && !self.0.rebuild.has_lost() {
+            rounds.retain(|(slice, _)| self.has_met_owners(&ring, *slice));
+        }
         let raise = move |at: AtReplica<'_>, rounds| {
             let rounds = at.machine.raise_promises((&ring, node), PromisesRaise { stage, rounds }, at.effects);
             (at.machine.recovered_among(&rounds), rounds)
@@ -146,6 +158,18 @@ impl Fences<'_> {
             self.sync().await?;
         }
         Ok(PromisesRaised { rounds, has_lost: self.0.rebuild.has_lost(), recovered: Some(recovered) })
+    }
+
+    /// Whether this node is connected to all other owners. An empty store learns only from a peer's greeting that it has
+    /// replaced another store, and must not deny a loss before that.
+    fn has_met_owners(self, ring: &Ring, slice: SliceId) -> bool {
+        let (voters, members) = (Voters::of(ring.layout(), slice), self.0.members.current());
+        let is_met = |owner| {
+            owner == self.0.node
+                || members.list().is_lost(owner)
+                || self.0.peers.link(owner).is_some_and(|link| link.is_up())
+        };
+        voters.proposer_nodes().iter().copied().all(is_met)
     }
 
     /// Syncs the submitted promises, and makes all earlier votes visible to an exchange. Any synced write does both,

@@ -473,6 +473,7 @@ impl Gateway {
 pub struct NodeStats {
     pub view: View,
     pub is_restoring: bool,
+    pub lost_slices: usize,
     /// In milliseconds since 1970; zero before the first complete backup.
     pub last_backup_ms: u64,
     pub store: StoreStats,
@@ -510,6 +511,7 @@ impl NodeStats {
         Self {
             view: shards.ring.read().layout().view(),
             is_restoring: shards.ring.read().restoring().is_some(),
+            lost_slices: shards.ring.read().lost_slices().len(),
             last_backup_ms: shards.ring.read().layout().state().epoch.metadata.last_backup_ms,
             store: sources.store.upgrade().map(|store| store.stats()).unwrap_or_default(),
             proof_age: shards.clock.now().since(sources.proven.read().unwrap_or(sources.started)),

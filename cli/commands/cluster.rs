@@ -94,6 +94,11 @@ enum Action {
     /// Until then the features of that version are refused, and any node can be rolled back. Afterwards an older program
     /// refuses to start. Every node has to be up.
     Upgrade(Confirmation),
+    /// Serve the linearizable keys again of which a majority of the owners has lost its data
+    ///
+    /// Acknowledged writes of these keys may be missing: a counter may have fallen, and a lock that is held may be granted
+    /// again. `cartwheel health` names the buckets.
+    AcceptDataLoss(Confirmation),
 }
 
 #[derive(Debug, Args)]
@@ -210,6 +215,9 @@ impl Cluster {
             Some(Command::Running(action)) => action,
             None => Action::Status,
         };
+        if let Action::AcceptDataLoss(confirmation) = action {
+            confirmation.ask("serve linearizable keys that may lack acknowledged writes", "accept")?;
+        }
         if let Action::Upgrade(confirmation) = action {
             confirmation
                 .ask("activate the newest cluster version, after which no node can be rolled back", "upgrade")?;
@@ -234,6 +242,7 @@ impl Cluster {
                     show_plan(&client, &plan, format).await
                 }
                 Action::Commit(commit) => commit.run(target, &client, format).await,
+                Action::AcceptDataLoss(_) => show(client.accept_data_loss().await?).await,
                 Action::Upgrade(_) => {
                     let cluster = client.upgrade_cluster().await?;
                     if format != Some(Format::Json) {

@@ -8,6 +8,7 @@ use cartwheel_wire::bucket::Bucket as BucketPolicy;
 use cartwheel_wire::layout::EpochRecord;
 use cartwheel_wire::message::Message;
 use cartwheel_wire::message::client::ClusterUpgrade;
+use cartwheel_wire::message::client::{AcceptDataLoss, Erase, Erasure};
 use cartwheel_wire::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketSize, BucketSizes, BucketUpdate, Cluster, ClusterDescription,
     Counters, CountersDescription, Hints, HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit,
@@ -15,7 +16,6 @@ use cartwheel_wire::message::client::{
     RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange, UserDescription,
     UserEdit, UserList,
 };
-use cartwheel_wire::message::client::{Erase, Erasure};
 use cartwheel_wire::node::{ClusterId, NodeId};
 use cartwheel_wire::version::RequestId;
 
@@ -86,23 +86,23 @@ impl Client {
     }
 
     /// Deletes all keys of a bucket at once, and returns its policy with its new id. Every member must be up, or a
-/// majority for a linearizable bucket.
+    /// majority for a linearizable bucket.
     pub async fn truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
         named(self.change_bucket(name, BucketEdit::Truncate).await?, name)
     }
 
     /// Like [`Self::truncate_bucket`], with only a majority up. A member that is cut off loses the puts that it
-/// acknowledges until it hears of the truncation.
-pub async fn force_truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
-    named(self.send_change(name, BucketEdit::Truncate, true).await?, name)
-}
+    /// acknowledges until it hears of the truncation.
+    pub async fn force_truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
+        named(self.send_change(name, BucketEdit::Truncate, true).await?, name)
+    }
 
-/// Like [`Self::delete_bucket`], with only a majority up, and with the risk of [`Self::force_truncate_bucket`].
-pub async fn force_delete_bucket(&self, name: &str) -> Result<(), Error> {
-    self.send_change(name, BucketEdit::Delete, true).await.map(drop)
-}
+    /// Like [`Self::delete_bucket`], with only a majority up, and with the risk of [`Self::force_truncate_bucket`].
+    pub async fn force_delete_bucket(&self, name: &str) -> Result<(), Error> {
+        self.send_change(name, BucketEdit::Delete, true).await.map(drop)
+    }
 
-/// Deletes a bucket with all its keys, with the same members up as for a truncation. `default` can't be deleted.
+    /// Deletes a bucket with all its keys, with the same members up as for a truncation. `default` can't be deleted.
     /// The nodes keep a bucket with a history for its retention, as `@deleted.NAME.ID`; deleting that name purges it.
     pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
@@ -116,12 +116,18 @@ pub async fn force_delete_bucket(&self, name: &str) -> Result<(), Error> {
 
     async fn change_bucket(&self, name: &str, change: BucketEdit) -> Result<Vec<BucketPolicy>, Error> {
         self.send_change(name, change, false).await
-}
+    }
 
-async fn send_change(&self, name: &str, change: BucketEdit, force: bool) -> Result<Vec<BucketPolicy>, Error> {
-let (name, request) = (name.to_owned(), self.command_id());
-let buckets = self.ask(&BucketChange { name, id: None, change, force, request }).await?.into_iter();
+    async fn send_change(&self, name: &str, change: BucketEdit, force: bool) -> Result<Vec<BucketPolicy>, Error> {
+        let (name, request) = (name.to_owned(), self.command_id());
+        let buckets = self.ask(&BucketChange { name, id: None, change, force, request }).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
+    }
+
+    /// Serves the linearizable keys again of which a majority of the owners has lost its data. Their acknowledged writes may
+    /// be missing, so a lock that is held may be granted again.
+    pub async fn accept_data_loss(&self) -> Result<ClusterDescription, Error> {
+        self.ask(&AcceptDataLoss { request: self.command_id() }).await
     }
 
     /// Returns the number of keys and bytes in each bucket, counting one replica of each key.

@@ -8,6 +8,7 @@ mod derived_buckets;
 mod force_remove;
 mod histories;
 mod holders;
+mod lost_slices;
 mod metadata;
 mod phases;
 mod plan;

@@ -23,6 +23,8 @@ pub enum Cause {
     },
     /// A restore has begun and not ended, so the cluster refuses requests for data.
     Restoring { backup: String },
+    /// A majority of the owners of some linearizable keys has lost its data, so these keys are refused.
+    LostMajority { buckets: Vec<String> },
     /// The only member of a layout has heard from none of its seeds, and refuses requests for linearizable buckets.
     AwaitsSeed { node: NodeId },
     /// Too few members are up to change the layout or the metadata.
@@ -101,12 +103,12 @@ impl Cause {
     pub fn message(&self) -> String {
         match self {
             Self::NoQuorum { partitions, of_partitions, buckets } => {
-                let buckets = buckets.join(", ");
-                format!("{partitions} of {of_partitions} partitions have too few owners for the buckets: {buckets}")
+                quorum_message(*partitions, *of_partitions, buckets)
             }
             Self::NoMajority { up, required } => {
                 format!("layout, buckets and users can't change: {required} members are a majority, and {up} are up")
             }
+            Self::LostMajority { buckets } => loss_message(buckets),
             Self::Restoring { backup } => format!("the restore of the backup {backup} is unfinished"),
             Self::AwaitsSeed { node } => {
                 format!("{node} is the only member, and refuses linearizable buckets until it hears from a seed")
@@ -123,11 +125,7 @@ impl Cause {
                 format!("{node} is being rebuilt, and refuses reads of its missing slices")
             }
             Self::DiskPressure { node, disk } => disk_message(*node, disk),
-            Self::ClockOff { node, clock } => {
-                let ClockStatus { offset_ms, is_ahead, limit_ms } = *clock;
-                let side = if is_ahead { "ahead" } else { "behind" };
-                format!("the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms")
-            }
+            Self::ClockOff { node, clock } => clock_message(*node, *clock),
             Self::SettingDiffers { setting, values } => format!("the setting {setting} differs: {}", by_node(values)),
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
             Self::CertificateLacksHost { node } => format!("the certificate of {node} lacks the host of its address"),
@@ -174,6 +172,9 @@ impl Cause {
     pub fn advice(&self) -> &'static str {
         match self {
             Self::NoQuorum { .. } => "Fix the other causes: requests for these keys fail, or miss stored values.",
+            Self::LostMajority { .. } => {
+                "Stop all holders of locks, and run `cartwheel cluster accept-data-loss`; or restore a backup."
+            }
             Self::Restoring { .. } => "Wait for `cartwheel restore`. If it has stopped, run it again with --resume.",
             Self::NoMajority { .. } => {
                 "Start the members. If they are permanently lost, see `cartwheel cluster commit --help`."
@@ -248,6 +249,19 @@ fn symptom(sickness: Sickness) -> &'static str {
         Sickness::Network => "its network links stall",
         Sickness::NoQuorum => "its network links reach no majority of the members",
     }
+}
+
+fn quorum_message(partitions: usize, of_partitions: usize, buckets: &[String]) -> String {
+    format!("{partitions} of {of_partitions} partitions have too few owners for the buckets: {}", buckets.join(", "))
+}
+
+fn loss_message(buckets: &[String]) -> String {
+    format!("most owners of some keys have lost their data, so these buckets refuse those keys: {}", buckets.join(", "))
+}
+
+fn clock_message(node: NodeId, ClockStatus { offset_ms, is_ahead, limit_ms }: ClockStatus) -> String {
+    let side = if is_ahead { "ahead" } else { "behind" };
+    format!("the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms")
 }
 
 fn disk_message(node: NodeId, disk: &DiskUsage) -> String {

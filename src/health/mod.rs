@@ -57,6 +57,9 @@ impl Health {
     pub fn of(seen: &Observations<'_>) -> Self {
         let mut causes = causes(seen);
         causes.extend(seen.cluster.restoring.clone().map(|backup| Cause::Restoring { backup }));
+        if !seen.cluster.buckets_with_lost_slices.is_empty() {
+            causes.push(Cause::LostMajority { buckets: seen.cluster.buckets_with_lost_slices.clone() });
+        }
         if seen.buckets.iter().any(Bucket::is_linearizable) {
             let waiting = seen.statuses.iter().filter(|status| status.awaits_seed);
             causes.extend(waiting.map(|status| Cause::AwaitsSeed { node: status.node }));

@@ -25,6 +25,7 @@ impl World {
         let list = |first: u64| -> Vec<NodeId> { (0..nodes).map(|at| NodeId((first + at) % nodes + 1)).collect() };
         Self {
             cluster: ClusterDescription {
+                buckets_with_lost_slices: Vec::new(),
                 view: VIEW,
                 moving: 0,
                 waits_for: Vec::new(),

@@ -10,6 +10,7 @@ use crate::background::JobSettings;
 use crate::key::BucketId;
 use crate::limits::DELETED_BUCKETS_MAX;
 use crate::message::hello::CLUSTER_VERSIONS;
+use crate::store::SliceId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
@@ -44,6 +45,9 @@ pub struct Metadata {
     /// The time of the last requested erasure, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub erase_before_ms: Option<u64>,
+    /// The slices whose registers are refused until an operator accepts the loss of their writes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
+    pub lost_slices: BTreeSet<SliceId>,
 }
 
 /// What the cursors of a change feed must match.
@@ -85,6 +89,7 @@ impl Default for Metadata {
             round_floor_ms: 0,
             former_databases: BTreeSet::new(),
             erase_before_ms: None,
+            lost_slices: BTreeSet::new(),
         }
     }
 }

@@ -176,6 +176,13 @@ pub struct PromisesRaised {
     pub recovered: Option<RecoveredPromises>,
 }
 
+/// Records in the metadata that a majority of the owners of these slices has lost its data. A node sends it to itself,
+/// and gets the reply once all owners of the slices have saved that metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlicesLost {
+    pub slices: std::collections::BTreeSet<SliceId>,
+}
+
 /// The promises that count for a [`CatchUp`](crate::register::CatchUp).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveredPromises {

@@ -43,6 +43,10 @@ impl<A: Clone> Command<A> {
             }
             return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(error))));
         }
+        // The coordinator may not have heard of the loss yet.
+        if ring.check_not_lost(self.key.slice()).is_err() {
+            return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::Rebuilding))));
+        }
         check_stage(ring, node, self.key.slice(), *stage).err().map(|reply| self.reply(ReplicaReply::Acceptor(reply)))
     }
 }

@@ -16,6 +16,7 @@ macro_rules! with_messages {
         $then! {
             clients {
                 1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                9 AcceptDataLoss => ClusterDescription: Client Cold Map Write Admin 4;
                 10 HistoryClose => HistoryClosed: Client Cold Map Read OfItems 3;
                 11 HistoryRead => HistoryPage: Client Cold Array Read Read 3;
                 12 AskExtension => String: Client Cold Map Write OfExtension 3;
@@ -112,6 +113,7 @@ macro_rules! with_messages {
                 101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer 2;
                 102 KeysPull => KeysPulled: Node Cold Map Read Peer 3;
                 103 TombstonesConfirm => (): Node Cold Map Read Peer 3;
+                104 SlicesLost => (): Node Cold Map Write Peer 4;
             }
         }
     };

@@ -169,6 +169,7 @@ pub(super) mod tests {
     /// Node 1 is up, and node 2 is down.
     fn cluster(draining: &[u64]) -> ClusterDescription {
         ClusterDescription {
+            buckets_with_lost_slices: Vec::new(),
             view: END,
             moving: 12,
             waits_for: Vec::new(),

@@ -65,6 +65,8 @@ impl NodePage<'_> {
             "1 while a restore is unfinished, and requests for data are refused.",
             node_stats.is_restoring,
         );
+        let help = "Slices whose linearizable keys are refused, since a majority of their owners has lost its data.";
+        self.gauge("lost_slices", help, node_stats.lost_slices as f64);
         let pages = ["query", "scan", "list"].map(|kind| {
             let counters = node_stats.pages.get(kind).copied().unwrap_or_default();
             (vec![("kind", kind.to_owned())], Value::seconds(&counters))

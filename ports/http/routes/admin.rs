@@ -2,9 +2,9 @@
 
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    Cluster, ClusterUpgrade, Counters, Erase, Grant, Hints, Jobs, JobsChange, LayoutCancel, LayoutCommit,
-    LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring, SlowRequests, Status,
-    UserChange, UserList,
+    AcceptDataLoss, Cluster, ClusterUpgrade, Counters, Erase, Grant, Hints, Jobs, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring,
+    SlowRequests, Status, UserChange, UserList,
 };
 use cartwheel::node::NodeId;
 use hyper::Method;
@@ -68,6 +68,10 @@ pub fn commands() -> Vec<Route> {
         command::<LayoutCommit>("/api/v1/cluster/commit", "Commit the staged changes, and start the rebalance"),
         command::<LayoutCancel>("/api/v1/cluster/cancel", "Cancel the layout change"),
         command::<ClusterUpgrade>("/api/v1/cluster/upgrade", "Activate the newest version that all nodes speak"),
+        command::<AcceptDataLoss>(
+            "/api/v1/cluster/accept-data-loss",
+            "Serve linearizable keys again after the loss of most of their disks",
+        ),
         command::<Erase>("/api/v1/erase", "Remove deleted and replaced values from the files of all nodes"),
         command::<JobsChange>("/api/v1/jobs", "Pause, resume or throttle a kind of job"),
         command::<UserChange>("/api/v1/users", "Add, change or delete a user"),

@@ -155,6 +155,7 @@ impl<C> Proposer<'_, C> {
             return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
         }
         let Request { message, target, .. } = request;
+        self.machine.ring.check_not_lost(target.stored.slice())?;
         let table = if target.bucket.table.is_some() { Some(self.table(target)?) } else { None };
         let redis = self.machine.ports.redis.as_ref();
         let operation = operation_of(message, target, &self.machine.secret, redis, table.as_ref())?;

@@ -129,6 +129,12 @@ fn deltas() -> Vec<Example> {
         reply::<LayoutAcceptDelta>("another base", None),
         request("a deletion", LayoutPushDelta { mark: state.mark(), delta }),
         reply::<LayoutPushDelta>("followed", true),
+        request("an acceptance", cartwheel::message::client::AcceptDataLoss { request: 7 }),
+        reply::<cartwheel::message::client::AcceptDataLoss>("the cluster", cluster()),
+        reply::<Cluster>(
+            "lost slices",
+            ClusterDescription { buckets_with_lost_slices: vec!["locks".to_owned()], ..cluster() },
+        ),
         reply::<Cluster>("a large cluster", ClusterDescription { fallbacks: Some(5), ..cluster() }),
         reply::<LayoutPlan>("a large cluster", PlannedLayout { fallbacks: Some(5), ..planned() }),
     ]
@@ -217,6 +223,7 @@ fn cluster() -> ClusterDescription {
         versions: None,
     };
     ClusterDescription {
+        buckets_with_lost_slices: Vec::new(),
         view: VIEW,
         moving: 12,
         waits_for: vec![NodeId(1)],
@@ -273,6 +280,8 @@ pub fn epoch() -> Epoch {
         history: vec![record()],
         growths: vec![super::hello::growth(cartwheel::layout::GrowthOutcome::Open)],
         metadata: Metadata {
+            lost_slices: Default::default(),
+            deleted_users: Default::default(),
             former_databases: [2].into(),
             erase_before_ms: None,
             feeds: vec![(

@@ -7,6 +7,7 @@ use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
     AcceptReason, AcceptWithOutcomes, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest,
     DedupHistoryPage, DedupHistoryPull, EvictedOutcome, OutcomePull, PromisesRaise, PromisesRaised, RecoveredPromises,
+    SlicesLost,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -57,6 +58,8 @@ pub fn examples() -> Vec<Example> {
         ),
         request("of one write", OutcomePull { slice: rounds[0].0, id: [1, 2] }),
         reply::<OutcomePull>("cached", Some(evicted_outcome())),
+        request("one slice", SlicesLost { slices: [rounds[0].0].into() }),
+        reply::<SlicesLost>("saved", ()),
         request("one slice", PromisesRaise { stage: Stage(3), rounds: rounds.clone() }),
         reply::<PromisesRaise>(
             "one slice",

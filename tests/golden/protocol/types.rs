@@ -14,25 +14,25 @@ use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
+    AcceptDataLoss, BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
+    BucketUpdate, ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription,
+    DatabaseEdit, Delete, DeleteBatch, Deleted, Erase, Erasure, ErrorKind, Explain, ExplainEvent, ExplainStep,
+    ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription,
+    HintsForOwner, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription, KeyLogPage,
+    KeyLogRead, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located,
+    Login, MemberChange, MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout,
+    Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError, Ring,
+    RingDescription, Role, Scan, Scanned, ShardStatus, Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead,
+    SliceSums, SliceWrite, SliceWritten, StagedChange, Status, StatusDescription, Tombstone, TombstoneDescription,
+    TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
+};
+use cartwheel::message::client::{
     AccessKey, BucketQuorums, KeyspaceDescription, KeyspaceOwners, LaggingIndexes, ReplicationChange,
 };
 use cartwheel::message::client::{
     AskExtension, BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription,
     LargeKey, MemberStatus, MetadataExport, RecordMerge, RequestCosts, RestoreBegin, RestoreEnd, SlowRequest,
     SlowRequests, SlowRequestsDescription, Survey, TlsStatus,
-};
-use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription, DatabaseEdit,
-    Delete, DeleteBatch, Deleted, Erase, Erasure, ErrorKind, Explain, ExplainEvent, ExplainStep, ExtensionState,
-    ExtensionStatus, Founding, FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner,
-    JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription, KeyLogPage, KeyLogRead,
-    LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login,
-    MemberChange, MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put,
-    PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError, Ring,
-    RingDescription, Role, Scan, Scanned, ShardStatus, Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead,
-    SliceSums, SliceWrite, SliceWritten, StagedChange, Status, StatusDescription, Tombstone, TombstoneDescription,
-    TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::client::{
     BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, LargeCollection,
@@ -187,6 +187,7 @@ fn counters() -> Vec<(&'static str, Shape)> {
         Jobs,
         JobsChange,
         Erase,
+        AcceptDataLoss,
         Erasure,
         JobsDescription,
         OutcomeCounters,

@@ -98,6 +98,19 @@ pub struct ClusterDescription {
     /// The fallbacks of each slice in a large cluster; `None` in a small cluster, where all other members are fallbacks.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub fallbacks: Option<u8>,
+    /// The linearizable buckets that refuse some keys until [`AcceptDataLoss`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub buckets_with_lost_slices: Vec<String>,
+}
+
+/// Serves the linearizable keys again of which a majority of the owners has lost its data, with the values that are
+/// left. Needs a majority of the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AcceptDataLoss {
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
 }
 
 impl ClusterDescription {

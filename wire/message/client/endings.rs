@@ -3,9 +3,9 @@
 use super::history::{HistoryClose, HistoryRead};
 use super::watch::Watch;
 use super::{
-    AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase, Get, GetBatch,
-    GetSnapshot, JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate,
-    MemberChange, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves,
+    AcceptDataLoss, AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase,
+    Get, GetBatch, GetSnapshot, JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List,
+    Locate, MemberChange, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves,
     SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
@@ -26,7 +26,7 @@ impl RequestError {
                 self.is_general_error_of(BucketCreate::KIND) || self.is_general_error_of(UserChange::KIND)
             }
             // Each changes one setting in the metadata.
-            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND => {
+            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND | AcceptDataLoss::KIND => {
                 self.is_general_error_of(JobsChange::KIND)
             }
             KeyLogRead::KIND => self.is_general_error_of(SliceRead::KIND),

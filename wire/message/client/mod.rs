@@ -28,7 +28,9 @@ pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
     DatabaseEdit,
 };
-pub use cluster::{BucketQuorums, Founding, FoundingDescription, KeyspaceDescription, ReplicationChange};
+pub use cluster::{
+    AcceptDataLoss, BucketQuorums, Founding, FoundingDescription, KeyspaceDescription, ReplicationChange,
+};
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, ClusterUpgrade, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
