@@ -1,7 +1,7 @@
 //! A cluster's certificate authority (CA), and the certificates that it signs. Keys are ECDSA P-256.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -29,6 +29,8 @@ const CA_DAYS: u16 = 3650;
 
 /// A certificate is valid from before its creation, for machines whose clocks are behind.
 const BACKDATED: Duration = Duration::days(1);
+
+const DN_QUALIFIER: [u64; 4] = [2, 5, 4, 46];
 
 const BEGIN: &str = "-----BEGIN ";
 
@@ -89,6 +91,13 @@ impl Authority {
     /// Writes `ca.crt`, `client.crt` and `client.key`.
     pub fn sign_client(&self, user: &str, days: u16, directory: &Path) -> Result<(), Failure> {
         let mut params = params(user, Vec::new(), days)?;
+        // A node tells by this time whether the certificate is that of a deleted user of the same name.
+        let issued = format!(
+            "{}{}",
+            cartwheel_actors::runtime::tls::ISSUED_PREFIX,
+            OffsetDateTime::now_utc().unix_timestamp_nanos() / 1_000_000
+        );
+        params.distinguished_name.push(DnType::CustomDnType(DN_QUALIFIER.to_vec()), issued);
         params.extended_key_usages = vec![ClientAuth];
         self.sign(&params, ["client.crt", "client.key"], directory)
     }

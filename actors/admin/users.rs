@@ -63,7 +63,7 @@ impl UserAdmin {
             let hashed = self.passwords.hash(password, salt.to_be_bytes()).await;
             hash = Some(hashed.ok_or(RequestError::Restarted { node: layouts.node })?);
         }
-        let change = HashedChange { change, hash };
+        let change = HashedChange { change, hash, now: layouts.cluster_clock.now() };
         let next = |ring: &Ring| ring.with_command(command, || change.next(&ring.layout().state().epoch));
         let ring = self.metadata.revise(wait, next).await?;
         let mut users = ring.users().describe();

@@ -4,19 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PasswordHash, User, Users, node_of};
 use crate::bucket::{is_bucket_name, is_plain_name};
-use crate::layout::Epoch;
+use crate::layout::{Epoch, Metadata};
 use crate::limits::{ACCESS_KEYS_MAX, GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
 use crate::message::client::{ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit};
+use crate::message::hello::VERSION_OF_2_0;
+use crate::time::WallTime;
 
 /// The most memory in KiB, passes and lanes of an imported hash: about three times those of a node's own hashes.
 const HASH_COSTS_MAX: [(&str, u32); 3] = [("m=", 65_536), ("t=", 6), ("p=", 4)];
 const HASH_LEN_MAX: usize = 256;
+
+/// Stands for all deleted users that the metadata has had no room for, with the latest of their times. It is no name.
+const EVICTED: &str = "*";
 
 /// A change with the hash of its password, if it sets one.
 #[derive(Debug)]
 pub struct HashedChange {
     pub change: UserChange,
     pub hash: Option<PasswordHash>,
+    /// The cluster time of the command.
+    pub now: WallTime,
 }
 
 impl Users {
@@ -127,7 +134,34 @@ impl HashedChange {
         let mut users = epoch.metadata.users.clone();
         self.apply(&mut users, epoch.metadata.revision.saturating_add(1))?;
         users.check_limits()?;
-        Ok((users != epoch.metadata.users).then(|| epoch.revised(|metadata| metadata.users = users)))
+        if users == epoch.metadata.users {
+            return Ok(None);
+        }
+        Ok(Some(epoch.revised(|metadata| {
+            metadata.users = users;
+            if metadata.version >= VERSION_OF_2_0 {
+                self.track_deletions(metadata);
+            }
+        })))
+    }
+
+    /// Remembers a deleted user, whose certificates stay valid, so that a later user of the name does not accept them.
+    fn track_deletions(&self, Metadata { users, deleted_users, .. }: &mut Metadata) {
+        let UserChange { name, change, .. } = &self.change;
+        if let (UserEdit::Add { .. }, Some(user)) = (change, users.0.get_mut(name)) {
+            user.certificates_after_ms = deleted_users.remove(name).max(deleted_users.get(EVICTED).copied());
+        }
+        if *change != UserEdit::Delete {
+            return;
+        }
+        deleted_users.insert(name.clone(), self.now.0);
+        while deleted_users.len() > USERS_MAX {
+            let named = deleted_users.iter().filter(|(name, _)| *name != EVICTED);
+            let Some((time_ms, oldest)) = named.map(|(name, time_ms)| (*time_ms, name.clone())).min() else { break };
+            deleted_users.remove(&oldest);
+            let evicted_ms = deleted_users.entry(EVICTED.to_owned()).or_default();
+            *evicted_ms = time_ms.max(*evicted_ms);
+        }
     }
 
     fn apply(&self, Users(users): &mut Users, since: u32) -> Result<(), RequestError> {

@@ -3,11 +3,13 @@ use crate::layout::Epoch;
 use crate::message::client::{Get, Grant, Password, RequestError, Role, UserChange, UserEdit};
 use crate::message::{Message, encode};
 
+const DELETED: crate::time::WallTime = crate::time::WallTime(1000);
+
 fn changed(epoch: &Epoch, name: &str, change: UserEdit) -> Result<Epoch, String> {
     let change = UserChange { name: name.to_owned(), change, request: 0 };
     let password = epoch.metadata.users.check(&change).map_err(|error| error.to_string())?;
     let hash = password.map(|password| PasswordHash(password.0.clone()));
-    let change = HashedChange { change, hash };
+    let change = HashedChange { change, hash, now: DELETED };
     let next = change.next(epoch).map_err(|error| error.to_string())?.unwrap();
     assert_eq!(change.next(&next), Ok(None), "a repeated proposal changes nothing");
     Ok(next)
@@ -36,11 +38,11 @@ fn the_last_admin_cannot_be_deleted_or_demoted() {
 #[test]
 fn a_login_is_invalid_after_a_password_change_or_a_recreation_of_the_user() {
     let added = changed(&first(), "ada", add(None, "carts", Role::Read)).unwrap();
-    let ada = added.metadata.users.of_certificate("ada").unwrap();
+    let ada = added.metadata.users.of_certificate("ada", DELETED).unwrap();
     let get = |epoch: &Epoch| epoch.metadata.users.authorize(&ada, Get::KIND, Some("carts"));
     assert_eq!(get(&added), Ok(()));
     let with_password = changed(&added, "ada", UserEdit::Password(Password("12345678".to_owned()))).unwrap();
-    assert!(with_password.metadata.users.of_certificate("ada").is_err());
+    assert!(with_password.metadata.users.of_certificate("ada", DELETED).is_err());
     let deleted = changed(&added, "ada", UserEdit::Delete).unwrap();
     let again = changed(&deleted, "ada", add(None, "carts", Role::Read)).unwrap();
     for epoch in [with_password, deleted, again] {
@@ -95,4 +97,54 @@ fn a_restore_refuses_password_hashes_with_excessive_argon2_costs() {
     };
     assert!(is_imported("m=19456,t=2,p=1"));
     assert!(!["m=65537,t=2,p=1", "m=19456,t=7,p=1", "m=19456,t=2", "m=8,t=2,p=1,m=65537"].into_iter().any(is_imported));
+}
+
+#[test]
+fn the_certificate_of_a_deleted_user_does_not_log_in_a_later_user_of_that_name() {
+    let mut epoch = first().revised(|metadata| metadata.version = crate::message::hello::VERSION_OF_2_0);
+    // Enough deletions to evict the first ones.
+    for number in 0..=crate::limits::USERS_MAX + 1 {
+        let name = format!("user{number}");
+        epoch =
+            changed(&changed(&epoch, &name, add(None, "carts", Role::Read)).unwrap(), &name, UserEdit::Delete).unwrap();
+    }
+    assert_eq!(epoch.metadata.deleted_users.len(), crate::limits::USERS_MAX);
+    for name in ["user0", "user99"] {
+        let users = changed(&epoch, name, add(None, "carts", Role::Read)).unwrap().metadata.users;
+        assert!(users.of_certificate(name, DELETED).unwrap_err().to_string().contains("issue a new one"));
+        assert!(users.of_certificate(name, crate::time::WallTime(DELETED.0 + 1)).is_ok());
+        assert!(users.of_certificate("admin", crate::time::WallTime(0)).is_ok());
+    }
+}
+
+#[test]
+fn neither_a_namesake_nor_a_user_without_a_role_sees_keys_in_the_slow_log_or_the_status() {
+    use crate::bucket::Bucket;
+    use crate::message::client::{LargeCollection, RedisStatus, SlowRequest};
+
+    let ring_of = |epoch: &Epoch, id| {
+        let bucket = Bucket { id: crate::key::BucketId(id), ..crate::cluster::default_database(0) };
+        let mut state = crate::layout::Layout::first(epoch.members.to_vec(), 0).state().clone();
+        state.epoch = epoch.revised(|metadata| metadata.buckets = vec![bucket].into());
+        crate::ring::Ring::new(std::sync::Arc::new(crate::layout::Layout::new(state)), [])
+    };
+    let before = changed(&first(), "ada", add(None, "redis", Role::Read)).unwrap();
+    let after =
+        changed(&changed(&before, "ada", UserEdit::Delete).unwrap(), "ada", add(None, "carts", Role::Read)).unwrap();
+    let (before, after) = (ring_of(&before, 7), ring_of(&after, 8));
+
+    let (key, user) = (Some("secret".to_owned()), Some("ada".to_owned()));
+    let mut request = SlowRequest { bucket: "redis".to_owned(), key, user, ..SlowRequest::default() };
+    let identities = crate::usage::Identities::of(&request, &before);
+    identities.disown(&mut request, &before);
+    assert_eq!((request.key.as_deref(), request.user.as_deref()), (Some("secret"), Some("ada")));
+    identities.disown(&mut request, &after);
+    assert_eq!((request.key, request.user.as_deref()), (None, Some("ada (earlier login)")));
+
+    for (ring, shown) in [(before, "secret"), (after, "(hidden)")] {
+        let collection = LargeCollection { database: 0, key: "secret".to_owned(), bytes: 9, limit: 10 };
+        let mut status = RedisStatus { large_collections: vec![collection], ..RedisStatus::default() };
+        super::redact(&mut status, &ring, &ring.users().of_certificate("ada", DELETED).unwrap());
+        assert_eq!(status.large_collections[0].key, shown);
+    }
 }

@@ -10,6 +10,7 @@ use crate::limits::BUCKET_NAME_LEN_MAX;
 use crate::message::client::{ALL_BUCKETS, AccessKey, Grant, PasswordHash, RequestError, Role, UserDescription};
 use crate::message::{Kind, Permission};
 use crate::node::NodeId;
+use crate::time::WallTime;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
@@ -23,11 +24,14 @@ pub struct User {
     pub roles: BTreeMap<String, Role>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub access_keys: Vec<String>,
+    /// When an earlier user of this name was deleted, in milliseconds since 1970. A certificate from before is that user's.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub certificates_after_ms: Option<u64>,
 }
 
 impl User {
     pub(super) fn new(password: Option<PasswordHash>, since: u32, roles: BTreeMap<String, Role>) -> Self {
-        Self { password, since, old_password: None, roles, access_keys: Vec::new() }
+        Self { password, since, old_password: None, roles, access_keys: Vec::new(), certificates_after_ms: None }
     }
 
     /// The valid passwords, newest first, each with the `since` of its logins.
@@ -83,12 +87,19 @@ impl Users {
         self.0.iter().find(|(_, user)| user.access_keys.iter().any(|key| key == id))
     }
 
-    /// The node or user that a verified certificate with this common name logs in.
-    pub fn of_certificate(&self, common_name: &str) -> Result<Principal, RequestError> {
+    /// The node or user that a verified certificate with this common name, issued at this time, logs in.
+    pub fn of_certificate(&self, common_name: &str, issued: WallTime) -> Result<Principal, RequestError> {
         if let Some(node) = node_of(common_name) {
             return Ok(Principal::Node(node));
         }
         match self.get(common_name) {
+            Some(User { password: None, certificates_after_ms: Some(deleted_ms), .. }) if issued.0 <= *deleted_ms => {
+                Err(RequestError::Unauthenticated {
+                    cause: format!(
+                        "the certificate is older than the deletion of an earlier user {common_name}: issue a new one"
+                    ),
+                })
+            }
             Some(User { password: None, since, .. }) => {
                 Ok(Principal::User { name: common_name.to_owned(), since: *since })
             }

@@ -1,6 +1,6 @@
 //! Cluster metadata: the part of a layout that operators change without moving data (decision 75).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +48,9 @@ pub struct Metadata {
     /// The slices whose registers are refused until an operator accepts the loss of their writes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
     pub lost_slices: BTreeSet<SliceId>,
+    /// When each deleted user was deleted, in milliseconds since 1970, until the name has a user again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
+    pub deleted_users: BTreeMap<String, u64>,
 }
 
 /// What the cursors of a change feed must match.
@@ -90,6 +93,7 @@ impl Default for Metadata {
             former_databases: BTreeSet::new(),
             erase_before_ms: None,
             lost_slices: BTreeSet::new(),
+            deleted_users: BTreeMap::new(),
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cartwheel::auth::node_of;
 use cartwheel::node::NodeId;
+use cartwheel::time::WallTime;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
@@ -208,12 +209,17 @@ impl ServerCertVerifier for NodeVerifier {
     }
 }
 
+/// Precedes the time of issue, in milliseconds since 1970, in the `dnQualifier` of a client certificate's subject.
+pub const ISSUED_PREFIX: &str = "issued-";
+
 /// The fields of a certificate that rustls does not expose.
 pub(super) struct Subject {
     /// `None` unless the subject has exactly one common name.
     pub(super) common_name: Option<String>,
     /// The end of the validity, in seconds since 1970.
     pub(super) expires: i64,
+    /// When the certificate was issued, at the earliest.
+    pub(super) issued: WallTime,
 }
 
 impl Subject {
@@ -225,6 +231,11 @@ impl Subject {
             [name] => name.as_str().ok().map(str::to_owned),
             _ => None,
         };
-        Some(Self { common_name, expires: parsed.validity().not_after.timestamp() })
+        // The validity of our certificates begins a day before they are issued, so the subject has the exact time.
+        let qualifier = parsed.subject().iter_by_oid(&x509_parser::oid_registry::OID_X509_DN_QUALIFIER).next();
+        let exact_ms = qualifier.and_then(|own| own.as_str().ok()?.strip_prefix(ISSUED_PREFIX)?.parse().ok());
+        let issued =
+            WallTime(exact_ms.unwrap_or(u64::try_from(parsed.validity().not_before.timestamp()).unwrap_or(0) * 1000));
+        Some(Self { common_name, issued, expires: parsed.validity().not_after.timestamp() })
     }
 }

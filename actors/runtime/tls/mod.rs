@@ -5,6 +5,8 @@
 
 mod configs;
 
+pub use configs::ISSUED_PREFIX;
+
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -60,6 +62,8 @@ pub enum Security {
     Encrypted {
         /// The common name of the client's verified certificate.
         certificate: Option<String>,
+        /// When that certificate was issued.
+        issued: WallTime,
     },
 }
 
@@ -155,8 +159,10 @@ impl Tls {
         let acceptor = TlsAcceptor::from(Arc::clone(&self.configs.read().server));
         match acceptor.accept(stream).into_fallible().await {
             Ok(stream) => {
-                let certificate = common_name(stream.get_ref().1.peer_certificates());
-                Ok(Accepted { stream: Box::new(stream), security: Security::Encrypted { certificate } })
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                let subject = chain.first().and_then(|own| Subject::of(own));
+                let (certificate, issued) = subject.map_or((None, WallTime(0)), |own| (own.common_name, own.issued));
+                Ok(Accepted { stream: Box::new(stream), security: Security::Encrypted { certificate, issued } })
             }
             Err((error, mut stream)) => {
                 self.failed_handshakes.fetch_add(1, Ordering::Relaxed);

@@ -98,12 +98,12 @@ impl Authenticator {
                 self.users.fetch().await?;
                 self.by_password(address, login).await?
             }
-            (Security::Encrypted { certificate: Some(name) }, None) => {
+            (Security::Encrypted { certificate: Some(name), issued }, None) => {
                 // A node that asks its seed is no user.
                 if node_of(name).is_none() {
                     self.users.fetch().await?;
                 }
-                let principal = self.users.ring().read().users().of_certificate(name);
+                let principal = self.users.ring().read().users().of_certificate(name, *issued);
                 principal.inspect_err(|error| self.refuse_certificate(address, error))?
             }
             (_, None) => {
@@ -155,7 +155,7 @@ impl Authenticator {
         match security {
             Security::Plaintext if self.accepts_plaintext => Ok(()),
             Security::Plaintext => Err(RequestError::TlsRequired),
-            Security::Encrypted { certificate }
+            Security::Encrypted { certificate, .. }
                 if certificate.as_deref().and_then(node_of) == Some(peer)
                     || failpoints::is_planted(PlantedBug::AcceptAnyCertificate) =>
             {
