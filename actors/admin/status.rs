@@ -16,12 +16,11 @@ use cartwheel::message::client::{
 };
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
-use cartwheel::usage::SlowLog;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 
 use super::LayoutAdmin;
-use crate::bridge::{Links, PeerIdentity, Router, ShardLinks};
+use crate::bridge::{Envelope, Links, PeerIdentity, Router, ShardLinks};
 use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
 use crate::runtime::TableStats;
@@ -96,20 +95,15 @@ impl StatusAdmin {
         router.route_within(move |request: HotKeys, wait| Arc::clone(&meter).sample(ring.current(), request, wait));
         let shards = Arc::clone(&self.shards);
         router.route_command(move |SlowRequests {}, envelope| {
-            let mut log = shards.meter.log.describe(shards.clock.now());
-            // A node asks for its HTTP client, and redacts the reply itself.
-            if let Some(authority) = envelope.authority {
-                SlowLog::redact(&mut log.requests, shards.ring.read().users(), &authority.principal);
-            }
-            ready(Ok(log))
+            ready(Ok(redacted(shards.meter.log.describe(shards.clock.now()), &shards.ring, &envelope)))
         });
         let own = Arc::new(self);
         let (hints, counters) = (Arc::clone(&own), Arc::clone(&own));
         router.route(move |_: Hints| ready(Ok(hints.hints())));
         router.route(move |_: Counters| ready(Ok(counters.counters())));
-        router.route(move |_: Status| {
+        router.route_command(move |_: Status, envelope| {
             let own = Arc::clone(&own);
-            async move { Ok(own.status().await) }
+            async move { Ok(redacted(own.status().await, &own.shards.ring, &envelope)) }
         });
     }
 
@@ -298,10 +292,18 @@ type Last = Mutex<(Moment, Vec<MemberStatus>)>;
 
 pub fn routes(router: &mut Router, layouts: LayoutAdmin) {
     let last = Arc::<Last>::default();
-    router.route(move |Survey {}| {
+    router.route_command(move |Survey {}, envelope| {
         let (layouts, last) = (layouts.clone(), Arc::clone(&last));
-        async move { Ok(survey(&layouts, &last).await) }
+        async move { Ok(redacted(survey(&layouts, &last).await, &layouts.ring, &envelope)) }
     });
+}
+
+fn redacted<R: 'static>(mut reply: R, ring: &Snapshot<cartwheel::ring::Ring>, envelope: &Envelope) -> R {
+    // A node that asks for its own client redacts the reply itself.
+    if let Some(authority) = &envelope.authority {
+        cartwheel::auth::redact(&mut reply, &ring.read(), &authority.principal);
+    }
+    reply
 }
 
 async fn survey(layouts: &LayoutAdmin, last: &Last) -> Vec<MemberStatus> {

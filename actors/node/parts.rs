@@ -284,7 +284,7 @@ fn dispatcher(
         stats: shards.map(|_| Arc::default()).collect(),
         meter: Arc::new(BucketMeter::new(
             options.shards,
-            RequestLog::new(Arc::clone(&options.runtime.clock), slow_after),
+            RequestLog::new(Arc::clone(&options.runtime.clock), ring.clone(), slow_after),
         )),
         relayed: Arc::new(RelayStore::new(options.config.node.id, incarnation)),
         resolver: mailboxes.resolver.address().recipient(),

@@ -26,7 +26,6 @@ use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::usage::SlowLog;
 use cartwheel::version::{ConflictRule, Context, ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -170,9 +169,9 @@ impl Gateway {
         log
     }
 
-    /// Removes what the caller may not see from the slow log of any node.
-    pub fn redact(&self, caller: &Caller, log: &mut SlowRequestsDescription) {
-        SlowLog::redact(&mut log.requests, self.services.shards.ring.read().users(), caller.principal());
+    /// Removes what the caller may not see from a reply of any node.
+    pub fn redact(&self, caller: &Caller, reply: &mut dyn std::any::Any) {
+        cartwheel::auth::redact(reply, &self.services.shards.ring.read(), caller.principal());
     }
 
     /// The most bytes of a large value in a Redis database; zero unless this node knows that the value may be large.

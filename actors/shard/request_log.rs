@@ -7,13 +7,15 @@ use std::time::Duration;
 use cartwheel::counters::LatencyCounters;
 use cartwheel::limits::BUCKET_NAME_LEN_MAX;
 use cartwheel::message::client::{SlowRequest, SlowRequestsDescription};
+use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::usage::SlowLog;
+use cartwheel::usage::{Identities, SlowLog};
 
-use crate::runtime::{Account, Clock, Locked, Traced};
+use crate::runtime::{Account, Clock, Locked, Snapshot, Traced};
 
 pub struct RequestLog {
     clock: Arc<dyn Clock>,
+    ring: Snapshot<Ring>,
     pub(crate) slow_after: Duration,
     slow: Locked<SlowLog>,
     /// By the kind of the page: `query`, `scan` or `list`.
@@ -21,8 +23,8 @@ pub struct RequestLog {
 }
 
 impl RequestLog {
-    pub fn new(clock: Arc<dyn Clock>, slow_after: Duration) -> Self {
-        Self { clock, slow_after, slow: Locked::default(), pages: Locked::default() }
+    pub fn new(clock: Arc<dyn Clock>, ring: Snapshot<Ring>, slow_after: Duration) -> Self {
+        Self { clock, ring, slow_after, slow: Locked::default(), pages: Locked::default() }
     }
 
     pub(crate) fn is_slow(&self, duration: Duration) -> bool {
@@ -36,24 +38,33 @@ impl RequestLog {
         if self.is_slow(duration)
             && let Some((bucket, key)) = traced.subject
         {
-            self.slow.lock().add(now, duration, || SlowRequest {
-                time_ms: self.clock.wall().0,
-                port: port.to_owned(),
-                operation: operation(),
-                user: client.user().map(str::to_owned),
-                address: client.address().map(|address| address.to_string()),
-                // A request may name a bucket that does not exist, at any length.
-                bucket: bucket.chars().take(BUCKET_NAME_LEN_MAX).flat_map(char::escape_debug).collect(),
-                key: key.map(|key| SlowLog::shown_key(&key)),
-                costs: traced.costs,
-                ..SlowRequest::default()
+            self.slow.lock().add(now, duration, || {
+                let request = SlowRequest {
+                    time_ms: self.clock.wall().0,
+                    port: port.to_owned(),
+                    operation: operation(),
+                    user: client.user().map(str::to_owned),
+                    address: client.address().map(|address| address.to_string()),
+                    // A request may name a bucket that does not exist, at any length.
+                    bucket: bucket.chars().take(BUCKET_NAME_LEN_MAX).flat_map(char::escape_debug).collect(),
+                    key: key.map(|key| SlowLog::shown_key(&key)),
+                    costs: traced.costs,
+                    ..SlowRequest::default()
+                };
+                let identities = Identities::of(&request, &self.ring.read());
+                (request, identities)
             });
         }
     }
 
-    /// With all keys and users: see [`SlowLog::redact`].
+    /// With all keys and users: see [`cartwheel::auth::redact`].
     pub(crate) fn describe(&self, now: Moment) -> SlowRequestsDescription {
         let slow_after_ms = self.slow_after.as_millis() as u64;
-        SlowRequestsDescription { slow_after_ms, requests: self.slow.lock().requests(now) }
+        let mut requests = Vec::new();
+        for (mut request, identities) in self.slow.lock().requests(now) {
+            identities.disown(&mut request, &self.ring.read());
+            requests.push(request);
+        }
+        SlowRequestsDescription { slow_after_ms, requests }
     }
 }

@@ -80,9 +80,10 @@ async fn dispatch(shared: &Shared, peer: &Peer, head: Parts, body: &mut Incoming
         Action::Open(handler) => return handler(shared, &key),
         Action::Guarded(kind, handler) => (kind, handler),
     };
-    // Scrapers and load balancers use names that the node does not know.
     let is_api = path.starts_with("/api/") || path.starts_with("/v1/");
-    check(&head.headers, (is_api && is_plaintext).then_some(&shared.hosts))?;
+    // Scrapers and load balancers use names that the node does not know, and no foreign page can steer them.
+    let checks_host = is_plaintext && (is_api || is_of_a_browser(&head.headers));
+    check(&head.headers, checks_host.then_some(&shared.hosts))?;
     if is_api && shared.gateway.get().is_none() {
         Box::pin(shared.wait_for_start()).await;
     }
@@ -143,11 +144,16 @@ pub fn login(headers: &HeaderMap) -> Result<Option<Login>, RequestError> {
     let invalid = || RequestError::Unauthenticated { cause: "use HTTP Basic authentication".to_owned() };
     headers.get(AUTHORIZATION).map(|header| parse(header).ok_or_else(invalid)).transpose()
 }
-// Refuses the requests that a browser makes for a page of another origin.
-//
-// A browser adds a client certificate or a saved password to such requests by itself, and without TLS no login is
-// needed at all.
 
+/// A page can change these headers, but not remove `Accept-Language`.
+fn is_of_a_browser(headers: &HeaderMap) -> bool {
+    ["accept-language", "origin", "referer", "sec-fetch-site"].into_iter().any(|name| headers.contains_key(name))
+        || headers.get("user-agent").is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
+}
+
+/// Refuses the requests that a browser makes for a page of another origin. A browser adds a client certificate or a saved
+/// password to such requests by itself, and without TLS no login is needed at all.
+///
 /// `hosts` are the allowed host names; `None` with TLS, where the certificate limits the names.
 pub fn check(headers: &HeaderMap, hosts: Option<&[String]>) -> Result<(), Problem> {
     let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or("?"));

@@ -37,9 +37,9 @@ type Survey = Shared<oneshot::Receiver<Arc<dyn Any + Send + Sync>>>;
 pub struct Surveys(Mutex<BTreeMap<Kind, Survey>>);
 
 /// Asks every member that is not decommissioned or force-removed.
-pub async fn ask_members<M>(call: &Call<'_>, message: M) -> Result<Arc<Vec<NodeReply<M::Reply>>>, RequestError>
+pub async fn ask_members<M>(call: &Call<'_>, message: M) -> Result<Vec<NodeReply<M::Reply>>, RequestError>
 where
-    M: Message<Reply: Send + Sync + 'static> + Clone + 'static,
+    M: Message<Reply: Clone + Send + Sync + 'static> + Clone + 'static,
 {
     call.gateway.authorize(&call.caller, M::KIND, None)?;
     let members = call.ask(&Cluster {}).await?.members;
@@ -50,7 +50,13 @@ where
         surveys.entry(M::KIND).or_insert_with(|| begin(call, members, message)).clone()
     };
     let replies = survey.await.map_err(|_| RequestError::Restarted { node: call.shared.node })?;
-    replies.downcast().map_err(|_| RequestError::UnknownKind { kind: M::KIND.0 })
+    let replies = replies.downcast_ref::<Vec<NodeReply<M::Reply>>>();
+    // Callers with different roles may share one survey.
+    let mut replies = replies.ok_or(RequestError::UnknownKind { kind: M::KIND.0 })?.clone();
+    for reply in replies.iter_mut().filter_map(|member| member.reply.as_mut()) {
+        call.gateway.redact(&call.caller, reply);
+    }
+    Ok(replies)
 }
 
 fn begin<M>(call: &Call<'_>, members: Vec<ClusterMember>, message: M) -> Survey

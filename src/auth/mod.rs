@@ -3,10 +3,12 @@
 //! Certificates and password hashes are verified by the shell, which passes the results in.
 
 mod edit;
+mod redaction;
 mod request;
 mod users;
 
 pub use edit::HashedChange;
+pub use redaction::redact;
 pub use request::{Audited, audited, bucket_of, check_not_of_nodes};
 pub use users::{Authority, Principal, node_of};
 pub use users::{User, Users};

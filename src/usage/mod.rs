@@ -27,4 +27,4 @@ pub use quantum::Quantum;
 pub use size_check::LiveLen;
 pub use size_survey::SizeSurvey;
 pub use sizes::Sizes;
-pub use slow_log::SlowLog;
+pub use slow_log::{Identities, SlowLog};

@@ -46,7 +46,7 @@ macro_rules! query {
 macro_rules! survey {
     ($path:literal, $summary:literal, $message:ident) => {
         route::<$message>(Method::GET, $path, $summary, |call| {
-            Box::pin(async move { call.ok(&*ask_members(&call, $message {}).await?) })
+            Box::pin(async move { call.ok(&ask_members(&call, $message {}).await?) })
         })
         .replies::<Vec<NodeReply<<$message as Message>::Reply>>>()
     };
@@ -56,7 +56,7 @@ pub fn commands() -> Vec<Route> {
     let repair: Handler = |mut call| {
         Box::pin(async move {
             let message: RepairNow = call.json().await?;
-            call.ok(&*ask_members(&call, message).await?)
+            call.ok(&ask_members(&call, message).await?)
         })
     };
     vec![
@@ -86,16 +86,6 @@ pub fn queries() -> Vec<Route> {
         Box::pin(async move { call.ok(&call.ask(&LayoutPlan { force: call.query::<PlanQuery>()?.force }).await?) })
     };
     let whoami: Handler = |call| Box::pin(async move { call.ok(&identity(&call)) });
-    let slow: Handler = |call| {
-        Box::pin(async move {
-            // Callers with different roles may share one survey.
-            let mut members = Vec::clone(&*ask_members(&call, SlowRequests {}).await?);
-            for log in members.iter_mut().filter_map(|member| member.reply.as_mut()) {
-                call.gateway.redact(&call.caller, log);
-            }
-            call.ok(&members)
-        })
-    };
     vec![
         route::<Status>(Method::GET, "/api/v1/whoami", "The caller's name and roles", whoami).replies::<Identity>(),
         survey!("/api/v1/status", "The status of each member", Status),
@@ -103,8 +93,7 @@ pub fn queries() -> Vec<Route> {
         survey!("/api/v1/jobs", "The background jobs of each member", Jobs),
         survey!("/api/v1/hints", "The hints of each member", Hints),
         survey!("/api/v1/repair", "The anti-entropy of each member", Repair),
-        route::<SlowRequests>(Method::GET, "/api/v1/slow", "The slowest recent requests at each member", slow)
-            .replies::<Vec<NodeReply<<SlowRequests as Message>::Reply>>>(),
+        survey!("/api/v1/slow", "The slowest recent requests at each member", SlowRequests),
         query!("/api/v1/cluster", "The members, and the progress of a layout change", Cluster),
         query!("/api/v1/cluster/history", "The recent layout changes", LayoutHistory),
         query!("/api/v1/ring", "The owners of each partition", Ring),
