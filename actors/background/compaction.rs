@@ -86,6 +86,11 @@ pub async fn compact(node: Arc<NodeContext>) {
     }
 }
 
+fn has_hidden_values(ring: &cartwheel::ring::Ring, key: &StoredKey, record: &Bytes) -> bool {
+    ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.value_type == cartwheel::bucket::ValueType::Map)
+        && Record::decode(record).is_ok_and(|record| cartwheel::crdt::map::has_hidden_values(&record))
+}
+
 struct CompactionJob<'a> {
     node: &'a NodeContext,
     /// The erasure that waits for deletes, and a later time by this node's monotonic clock.
@@ -263,8 +268,8 @@ impl CompactionJob<'_> {
         Ok(())
     }
 
-    /// Indexes the tombstones, and backfills local indexes. For an erasure, also drops old replies, the records of
-    /// deleted buckets, and corrupt records.
+    /// Indexes the tombstones, and backfills local indexes. For an erasure, also drops old replies, the hidden values
+    /// of maps, the records of deleted buckets, and corrupt records.
     async fn sweep_page(&self, read: &RangeRead, state: Compaction) -> Result<(), Blocker> {
         let (records, ring) = (LocalRecords(self.node), self.node.ring());
         // The clocks of clients and of other nodes may be ahead.
@@ -277,6 +282,9 @@ impl CompactionJob<'_> {
                 Some(_) if ring.is_deleted(key.bucket()) => Some(Action::Discard),
                 Some(_) if !is_intact => Some(Action::Rewrite),
                 Some(before) if Record::has_replies_before(record, before) => Some(Action::DropReplies(before)),
+                Some(_) if has_hidden_values(&ring, &key, record) => {
+                    Some(Action::DropHiddenValues(self.node.cluster_clock.now()))
+                }
                 _ => None,
             };
             if !state.has_local_entries && is_intact && ring.locally_indexed().contains_key(&key.bucket()) {

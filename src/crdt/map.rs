@@ -375,6 +375,27 @@ fn drop_settled_resets(record: &mut Record, owner: &impl Owner) {
     record.cover(&dropped);
 }
 
+/// Whether a field has several values, of which reads show one.
+pub fn has_hidden_values(record: &Record) -> bool {
+    let mut fields = BTreeSet::new();
+    let values = record.live().filter(|version| is_of_type(version, FieldType::Value));
+    values.filter_map(Field::of).any(|field| !fields.insert(field))
+}
+
+/// Drops the values that have lost to a concurrent write, for an erasure. Both must be settled: until every owner has
+/// them, a removal may observe only the winner, and must leave the other value.
+pub fn drop_hidden_values(record: &mut Record, now: WallTime, is_settled: impl Fn(Dot) -> bool) {
+    let settled = record.visible(now).filter(|own| is_of_type(own, FieldType::Value) && own.dots().all(&is_settled));
+    let mut hidden = History::new();
+    for (_, part) in parts(settled) {
+        let winner = last_version(part.versions().iter()).map(|version| version.dot);
+        for version in part.versions().iter().filter(|version| Some(version.dot) != winner) {
+            hidden.insert(version.dot);
+        }
+    }
+    record.cover(&hidden);
+}
+
 /// The fields of a lost node's record that a read of the cluster has not observed. A counter has a value for [`merge`].
 pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Result<Vec<Sibling>, FoldedSince> {
     let observed = BTreeMap::from_iter(observed_counters(read).unwrap_or_default());
@@ -423,10 +444,14 @@ fn parts<'a>(versions: impl Iterator<Item = &'a Version>) -> impl Iterator<Item 
 
 /// The value with the greatest stamp among versions without their prefix, and its expiry.
 fn last_value<'a>(versions: impl Iterator<Item = &'a Version>) -> Option<(Bytes, u64)> {
-    // The stamp comes first in the bytes. Equal stamps are ordered by the values, which all attempts of a write share.
-    let last = versions.max_by_key(|version| version.contents())?;
+    let last = last_version(versions)?;
     let bytes = last.bytes()?;
     Some((bytes.slice(size_of::<Stamp>().min(bytes.len())..), last.extras.expires_ms))
+}
+
+fn last_version<'a>(versions: impl Iterator<Item = &'a Version>) -> Option<&'a Version> {
+    // The stamp comes first in the bytes. Equal stamps are ordered by the values, which all attempts of a write share.
+    versions.max_by_key(|version| version.contents())
 }
 
 fn stamp_of(value: &Version) -> Stamp {

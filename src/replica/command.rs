@@ -50,6 +50,8 @@ pub enum Action {
     Rewrite,
     /// Drops the replies that a register keeps for retries, if it has a dedup entry from before this time.
     DropReplies(WallTime),
+    /// Drops the values of a map that have lost to a concurrent write, as they are at this time.
+    DropHiddenValues(WallTime),
     /// Merges the combined records of enough other owners. Unlike `Merge`, this action may replace a corrupt record.
     Repair(Bytes),
     /// Returns the record, or `Same` if the record has this summary.
@@ -165,6 +167,7 @@ impl<A> Command<A> {
             | Action::Purge(_)
             | Action::Rewrite
             | Action::DropReplies(_)
+            | Action::DropHiddenValues(_)
             | Action::Repair(_)
             | Action::RecordHints(_)
             | Action::Delivered(_)

@@ -29,6 +29,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
+use crate::time::WallTime;
 use crate::version::{ConflictRule, ContextSecret, Digest, GenerationTag, Losses, Origin, Record, Stamp};
 
 pub(super) enum Decision<'a> {
@@ -150,6 +151,7 @@ impl Policy {
                 Found::Record(_) | Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
                 Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Corrupt)),
             },
+            Action::DropHiddenValues(now) => Self::drop_hidden_values(command, *now, &found, clocks),
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
@@ -204,6 +206,15 @@ impl Policy {
             }
             _ => Decision::Reply(ReplicaReply::Stored(Ok(()))),
         }
+    }
+
+    fn drop_hidden_values<A>(command: &Command<A>, now: WallTime, found: &Found, clocks: &Clocks) -> Decision<'static> {
+        let Some(Ok(mut record)) = found.record().map(Record::decode_unchecked) else {
+            return Decision::Reply(ReplicaReply::Stored(Ok(())));
+        };
+        crate::crdt::map::drop_hidden_values(&mut record, now, |dot| clocks.is_at_watermark(command.key.slice(), dot));
+        let record = record.encode();
+        if found.is(&record) { Decision::Keep } else { Decision::Store(record) }
     }
 
     /// Changes the hints of a delivered record, unless the local record has changed since the delivery. A newer record
