@@ -2,6 +2,10 @@
 
 use crate::version::Attributes;
 
+/// The media type of a value that is the text of a JSON string, without quotes. Readers of text get that text, and
+/// readers of JSON a string, even if the text is `12345`.
+pub const JSON_STRING: &str = "text/plain; charset=utf-8; json=string";
+
 /// The type of a field of a map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FieldType {

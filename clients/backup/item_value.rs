@@ -82,7 +82,9 @@ impl ItemValue {
     /// `None` if the value is no field, or a counter without a decimal total.
     pub fn updates(&self, map: &Map) -> Option<Vec<MapUpdate>> {
         let updates = match self.field()? {
-            (FieldType::Value, name) => vec![map.update().set(name, self.bytes.clone())],
+            (FieldType::Value, name) => {
+                vec![map.update().set_typed(name, self.bytes.clone(), &self.attributes.content_type)]
+            }
             (FieldType::Counter, name) => {
                 let total = std::str::from_utf8(&self.bytes).ok()?.trim().parse::<i128>().ok();
                 // No counter gets that far, and the increments would not end.

@@ -119,6 +119,16 @@ pub struct MapUpdated {
 }
 
 impl MapUpdate {
+    /// Sets a value with its media type, which reads return in the value's attributes. With `application/json`, the HTTP
+    /// API returns the value as JSON of the same type.
+    pub fn set_typed(mut self, name: impl Into<String>, value: impl Into<Bytes>, content_type: &str) -> Self {
+        let name = name.into();
+        if !content_type.is_empty() {
+            self.changes.content_types.get_or_insert_default().insert(name.clone(), content_type.to_owned());
+        }
+        self.set(name, value)
+    }
+
     /// Sets a value. The node refuses it with [`WrongType`](crate::RequestError::WrongType) if the field is a counter.
     pub fn set(mut self, name: impl Into<String>, value: impl Into<Bytes>) -> Self {
         self.changes.values.push((name.into(), value.into()));

@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_wire::map::JSON_STRING;
 use cartwheel_wire::message::client::{Condition, Expiry, Operation, QuorumOptions, Store};
 use cartwheel_wire::version::Attributes;
 use serde::Serialize;
@@ -83,7 +84,7 @@ impl<C: Codec> Typed<C> {
     /// Reads a key. Fails with [`Error::Codec`] if any sibling can't be decoded.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<TypedObject<C::Value>, Error> {
         let object = self.bucket.get(key).await?;
-        let values = self.decode(object.values.into_iter().map(|value| value.bytes))?;
+        let values = self.decode(object.values.iter().map(|value| (value.bytes.clone(), Some(&value.attributes))))?;
         Ok(TypedObject { values, context: object.context })
     }
 
@@ -118,7 +119,8 @@ impl<C: Codec> Typed<C> {
         let mut call = self.call(key.as_ref());
         call.options.strict = self.is_conditional;
         let mut merge = |siblings: &[Sibling]| {
-            let mut values = self.decode(siblings.iter().map(|sibling| sibling.value.clone()))?;
+            let mut values =
+                self.decode(siblings.iter().map(|sibling| (sibling.value.clone(), sibling.attributes.as_deref())))?;
             Ok::<_, Error>(if values.len() > 1 { Some(resolve(values)) } else { values.pop() })
         };
         let (mut refused, mut rounds) = (None, 1..ROUNDS_MAX);
@@ -178,8 +180,17 @@ impl<C: Codec> Typed<C> {
         self.codec.encode(value).map_err(|cause| Error::Codec { cause: cause.into() })
     }
 
-    fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {
-        let values: Result<_, _> = values.map(|bytes| self.codec.decode(bytes)).collect();
+    fn decode<'a>(
+        &self,
+        values: impl Iterator<Item = (Bytes, Option<&'a Attributes>)>,
+    ) -> Result<Vec<C::Value>, Error> {
+        let decode = |(bytes, attributes): (Bytes, Option<&Attributes>)| {
+            if C::CONTENT_TYPE == "application/json" && attributes.is_some_and(|own| own.content_type == JSON_STRING) {
+                return self.codec.decode(serde_json::to_vec(str::from_utf8(&bytes)?)?.into());
+            }
+            self.codec.decode(bytes)
+        };
+        let values: Result<_, CodecError> = values.map(decode).collect();
         values.map_err(|cause| Error::Codec { cause: cause.into() })
     }
 }

@@ -129,7 +129,14 @@ fn field_changes(update: &MapUpdate, bucket: &Bucket) -> Result<Vec<(String, Fie
     let mut changes = Vec::new();
     for (name, value) in &update.values {
         check_value(value, bucket)?;
-        changes.push((name.clone(), FieldChange::Set(value.clone())));
+        let content_type = update.content_types.as_ref().and_then(|types| types.get(name)).cloned().unwrap_or_default();
+        if content_type.len() > ATTRIBUTES_LEN_MAX {
+            return Err(RequestError::AttributesTooLarge {
+                len: content_type.len() as u64,
+                limit: ATTRIBUTES_LEN_MAX as u64,
+            });
+        }
+        changes.push((name.clone(), FieldChange::Set(value.clone(), content_type)));
     }
     changes.extend(update.increments.iter().map(|(name, delta)| (name.clone(), FieldChange::Increment(*delta))));
     changes.sort_by(|one, other| one.0.cmp(&other.0));

@@ -15,7 +15,7 @@ use super::plan::{Plan, Work, options};
 use super::read::Read;
 use super::read_first::NextWrite;
 use super::read_reply::Wanted;
-use super::request::ClientRequest;
+use super::request::{ClientRequest, KeyRequest};
 use super::slab::Slab;
 use super::step::{Common, Effect, Step};
 use super::write::Write;
@@ -25,7 +25,8 @@ use crate::failure::{Concern, Health, Ranking};
 use crate::key::BucketId;
 use crate::layout::View;
 use crate::membership::Gossip;
-use crate::message::client::{BucketSize, ClientReply, Delete, Get, Put, RequestError};
+use crate::message::client::{self, BucketSize, ClientReply, Delete, Get, Put, RequestError};
+use crate::message::hello::VERSION_OF_2_0;
 use crate::message::register::AcceptorReply;
 use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
@@ -157,8 +158,14 @@ impl<C> Coordinator<C> {
         self.peers.detector.changes()
     }
 
-    pub fn start(&mut self, request: ClientRequest<C>, now: Moment, wall: WallTime, effects: &mut Vec<Effect<C>>) {
+    pub fn start(&mut self, mut request: ClientRequest<C>, now: Moment, wall: WallTime, effects: &mut Vec<Effect<C>>) {
         let (before, kind) = (effects.len(), request.kind());
+        // A node of release 1.2 would refuse the forwarded update, and would not show the types.
+        if let KeyRequest::Put(Put { operation: client::Operation::UpdateMap(update), .. }) = &mut request.key_request
+            && self.ring.active_version() < VERSION_OF_2_0
+        {
+            update.content_types = None;
+        }
         let plan = match self.admit(&request.key_request) {
             Ok(target) if target.bucket.is_linearizable() => {
                 return self.proposer(now, effects).start(request, target, wall);

@@ -22,8 +22,8 @@ use crate::map::FieldType;
 use crate::message::client::{RequestError, Sibling};
 use crate::time::WallTime;
 use crate::version::{
-    ConflictRule, Context, ContextError, DedupIds, Dot, Extras, History, Issued, Record, RequestId, Stamp, Value,
-    Version, write_id,
+    Attributes, ConflictRule, Context, ContextError, DedupIds, Dot, Extras, History, Issued, Record, RequestId, Stamp,
+    Value, Version, write_id,
 };
 
 /// The name and the type of a field. Concurrent updates can give one name both types: these are two fields.
@@ -59,8 +59,9 @@ impl<'a> Field<'a> {
         Record::of_versions(own.map(|version| version.clone().with_contents(without_prefix)).collect())
     }
 
-    fn sibling(self, value: Bytes, expires_ms: u64) -> Sibling {
-        let attributes = self.field_type.attributes(&String::from_utf8_lossy(self.name));
+    fn sibling(self, (value, expires_ms): (Bytes, u64), content_type: &str) -> Sibling {
+        let mut attributes = self.field_type.attributes(&String::from_utf8_lossy(self.name));
+        content_type.clone_into(&mut attributes.content_type);
         Sibling { value, attributes: Some(Box::new(attributes)), expires_ms: Some(expires_ms).filter(|at| *at > 0) }
     }
 }
@@ -68,7 +69,8 @@ impl<'a> Field<'a> {
 /// What an update does to one field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FieldChange {
-    Set(Bytes),
+    /// A value and its media type, which may be empty.
+    Set(Bytes, String),
     Increment(i64),
 }
 
@@ -98,14 +100,13 @@ pub struct Update<'a> {
 pub fn fields(record: &Record, now: WallTime) -> Vec<Sibling> {
     let mut fields = Vec::new();
     for (field, part) in parts(record.versions().iter()) {
-        let shown = match field.field_type {
-            FieldType::Value => last_value(part.visible(now)),
+        fields.extend(match field.field_type {
+            FieldType::Value => last_value(field, part.visible(now)),
             FieldType::Counter => {
                 let total = counter::total(&part, now).map(|total| total.to_string().into());
-                total.zip(counter::expiry(&part, now))
+                total.zip(counter::expiry(&part, now)).map(|total| field.sibling(total, ""))
             }
-        };
-        fields.extend(shown.map(|(value, expires_ms)| field.sibling(value, expires_ms)));
+        });
     }
     fields
 }
@@ -184,7 +185,9 @@ impl Update<'_> {
             known.check_time(self.now)?;
             has_new_field |= known.visible(self.now).next().is_none();
             let minted = match change {
-                FieldChange::Set(value) => self.set(name, value, (record, &known), owner)?,
+                FieldChange::Set(value, content_type) => {
+                    self.set(name, (value, content_type), (record, &known), owner)?
+                }
                 FieldChange::Increment(delta) => Some(self.increment(name, *delta, (record, &known), owner)?),
             };
             last = minted.or(last);
@@ -203,7 +206,7 @@ impl Update<'_> {
 
     /// The request ids of the values' versions.
     pub fn version_ids(&self) -> impl Iterator<Item = RequestId> {
-        let values = self.changes.iter().filter(|(_, change)| matches!(change, FieldChange::Set(_)));
+        let values = self.changes.iter().filter(|(_, change)| matches!(change, FieldChange::Set(..)));
         values.map(|(name, _)| self.id_of(name))
     }
 
@@ -245,7 +248,7 @@ impl Update<'_> {
     fn set(
         &self,
         name: &str,
-        value: &[u8],
+        (value, content_type): (&[u8], &str),
         (record, known): (&mut Record, &Record),
         owner: &mut impl Owner,
     ) -> Result<Option<Dot>, RequestError> {
@@ -277,7 +280,11 @@ impl Update<'_> {
                 let expiries = outranked.map(|version| version.extras.expires_ms).chain([self.expires_ms]);
                 let expires_ms = expiries.max_by_key(|expires_ms| expires_ms.wrapping_sub(1)).unwrap_or(0);
                 let bytes = [&field.prefix(), &stamp.0.to_be_bytes()[..], value].concat().into();
-                (Value::Live { bytes, attributes: None }, expires_ms)
+                let attributes = Attributes { content_type: content_type.to_owned(), metadata: Vec::new() };
+                (
+                    Value::Live { bytes, attributes: (!content_type.is_empty()).then(|| Box::new(attributes)) },
+                    expires_ms,
+                )
             }
         };
         let (dot, extras) = (owner.mint(), Extras { expires_ms, ..Extras::default() });
@@ -303,7 +310,7 @@ impl Update<'_> {
             return Ok(Stamp::next(self.wall, newest));
         };
         // An update with an increment has only one attempt.
-        let has_retries = self.changes.iter().all(|(_, change)| matches!(change, FieldChange::Set(_)));
+        let has_retries = self.changes.iter().all(|(_, change)| matches!(change, FieldChange::Set(..)));
         if has_retries && !issued.is_final && issued.stamp.time() < newest.time() {
             return Err(RequestError::Outranked { context: Bytes::new(), time_ms: self.now.0 });
         }
@@ -402,15 +409,15 @@ pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Result<Vec<Si
     let mut missing = Vec::new();
     for (field, part) in parts(lost.versions().iter()) {
         let unseen = match field.field_type {
-            FieldType::Value => last_value(part.unseen(read).filter(|version| !version.has_expired(now))),
+            FieldType::Value => last_value(field, part.unseen(read).filter(|version| !version.has_expired(now))),
             FieldType::Counter => {
                 let observed = observed.get(&field).and_then(|context| context.observed.clone());
                 let increments = counter::unobserved(&part, &Context { observed, ..read.clone() }, now)?;
                 let named = increments.map(|(_, increments)| [&field.prefix()[..], &increments].concat().into());
-                named.zip(counter::expiry(&part, now))
+                named.zip(counter::expiry(&part, now)).map(|increments| field.sibling(increments, ""))
             }
         };
-        missing.extend(unseen.map(|(value, expires_ms)| field.sibling(value, expires_ms)));
+        missing.extend(unseen);
     }
     Ok(missing)
 }
@@ -442,11 +449,14 @@ fn parts<'a>(versions: impl Iterator<Item = &'a Version>) -> impl Iterator<Item 
     by_field.into_iter().map(|(field, versions)| (field, field.part_of(versions)))
 }
 
-/// The value with the greatest stamp among versions without their prefix, and its expiry.
-fn last_value<'a>(versions: impl Iterator<Item = &'a Version>) -> Option<(Bytes, u64)> {
+/// The value with the greatest stamp among versions without their prefix.
+fn last_value<'a>(field: Field<'_>, versions: impl Iterator<Item = &'a Version>) -> Option<Sibling> {
     let last = last_version(versions)?;
-    let bytes = last.bytes()?;
-    Some((bytes.slice(size_of::<Stamp>().min(bytes.len())..), last.extras.expires_ms))
+    let Value::Live { bytes, attributes } = &last.value else {
+        return None;
+    };
+    let value = bytes.slice(size_of::<Stamp>().min(bytes.len())..);
+    Some(field.sibling((value, last.extras.expires_ms), attributes.as_ref().map_or("", |own| &own.content_type)))
 }
 
 fn last_version<'a>(versions: impl Iterator<Item = &'a Version>) -> Option<&'a Version> {

@@ -265,8 +265,8 @@ impl ClientWrite {
     pub fn values_len(&self) -> usize {
         let mut len = self.value.iter().map(|(value, _)| value).chain(self.elements()).map(Bytes::len).sum();
         for (_, change) in self.terms.iter().flat_map(|terms| &terms.fields) {
-            if let FieldChange::Set(value) = change {
-                len += value.len();
+            if let FieldChange::Set(value, content_type) = change {
+                len += value.len() + content_type.len();
             }
         }
         len

@@ -4,8 +4,12 @@ import { clusterTime, toBase64, updateMap } from "./api.js";
 import { badge, card, dropDrafts, empty, h, holdsDraft, plural, submitter, table } from "./dom.js";
 import { BAD_HEX, BytesInput, expiryText, fieldsOf, keyLabel, typedBytes } from "./values.js";
 
-function setBody(name, { bytes, isHex, area }) {
+const JSON_STRING = "text/plain; charset=utf-8; json=string";
+
+function setBody(name, { bytes, isHex, area }, contentType = JSON_STRING) {
   if (!bytes) throw new Error(BAD_HEX);
+  // A value that was no string, such as the number 12345, must not become one.
+  if (contentType !== JSON_STRING) isHex = true;
   return JSON.stringify({ set: { [name]: isHex ? { base64: toBase64(bytes) } : area.value } });
 }
 
@@ -64,7 +68,7 @@ function remainingTtl({ name, expires_ms }) {
 /** The editor of one value. It writes nothing unless the bytes have changed. */
 function fieldEditor(field, { title, update }, close) {
   const value = new BytesInput({ "aria-label": `Value of ${field.name}`, rows: 3 }, field.bytes);
-  const change = () => ({ body: setBody(field.name, value), ttl: remainingTtl(field) });
+  const change = () => ({ body: setBody(field.name, value, field.content_type), ttl: remainingTtl(field) });
   const save = () => (value.holds(field.bytes) ? close() : update(change, editor));
   const cancel = () => dropDrafts((other) => other === editor) && close();
   const actions = h(

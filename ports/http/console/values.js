@@ -110,8 +110,9 @@ export function fieldsOf(values) {
     const shown = text ?? [muted("hex "), asHex(bytes.subarray(0, HEX_BYTES_MAX))];
     const isHex = text === null;
     const isCut = isHex && bytes.length > HEX_BYTES_MAX;
-    const { expires_ms } = value;
-    return { type, name, bytes, isHex, shown: [shown, isCut && "…"], short: shortValue(value), expires_ms };
+    const { expires_ms, content_type } = value;
+    const short = shortValue(value);
+    return { type, name, bytes, isHex, shown: [shown, isCut && "…"], short, expires_ms, content_type };
   });
 }
 

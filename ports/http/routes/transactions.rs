@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::map::JSON_STRING;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketKey, Get, GetSnapshot, ItemAction, ItemCondition, Transact, TransactItem};
 use cartwheel::version::{Attributes, RequestId};
@@ -200,8 +201,12 @@ impl TransactionItem {
             (None, None, false, Some(delta), bound) => ItemAction::Increment { delta, bound },
             (Some(value), mut content_type, false, None, None) => {
                 let value = value.given()?;
-                if matches!(value, Given::Json(_)) {
-                    content_type.get_or_insert_with(|| JSON.to_owned());
+                match value {
+                    Given::Json(_) => _ = content_type.get_or_insert_with(|| JSON.to_owned()),
+                    Given::Text(_) if !view.is_table() => {
+                        _ = content_type.get_or_insert_with(|| JSON_STRING.to_owned())
+                    }
+                    Given::Text(_) | Given::Binary(_) => {}
                 }
                 let attributes =
                     content_type.map(|content_type| Box::new(Attributes { content_type, metadata: Vec::new() }));

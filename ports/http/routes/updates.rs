@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel::bucket::ValueType;
+use cartwheel::map::JSON_STRING;
 use cartwheel::message::Message;
 use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put, PutDone};
 use cartwheel_actors::KeyCall;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::contexts::acknowledged;
 use super::keys::{IF_NONE_MATCH, KEY_PATH};
 use super::options::{KeyQuery, expiry};
-use super::values::{AnyJson, JsonKey};
+use super::values::{AnyJson, Given, JsonKey};
 use super::writes::{IDEMPOTENCY_KEY, IF_MATCH, begin, check_retry_time, problem};
 use crate::body::{JSON, Response, to_json, whole};
 use crate::call::{Call, VALUES_JSON_LEN_MAX};
@@ -185,7 +186,11 @@ async fn change_map(
         ..MapUpdate::default()
     };
     for (name, value) in changes.set.into_iter().flat_map(|values| values.0) {
-        update.values.push((name, value.given()?.into_bytes()));
+        let value = value.given()?;
+        if matches!(value, Given::Text(_)) {
+            update.content_types.get_or_insert_default().insert(name.clone(), JSON_STRING.to_owned());
+        }
+        update.values.push((name, value.into_bytes()));
     }
     let outcome = if !update.values.is_empty() || !update.increments.is_empty() {
         let done = key_call.update_map(removed, update, expiry).await;

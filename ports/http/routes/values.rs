@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base64::display::Base64Display;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use cartwheel::map::FieldType;
+use cartwheel::map::{FieldType, JSON_STRING};
 use cartwheel::message::client::{Explain, Got, Sibling};
 use cartwheel::version::Attributes;
 use schemars::JsonSchema;
@@ -157,7 +157,8 @@ impl Serialize for StoredValue {
         let (mut json, mut text) = (None, None);
         if let Some(view) = &self.view {
             text = str::from_utf8(value).ok();
-            json = view.value_json(value, Some(attributes)).as_deref().or(text).and_then(AnyJson::parse);
+            let stored_json = text.filter(|_| attributes.content_type != JSON_STRING);
+            json = view.value_json(value, Some(attributes)).as_deref().or(stored_json).and_then(AnyJson::parse);
         }
         let shown = JsonValue {
             value: (json.is_none() && text.is_none()).then_some(Base64(value)),
@@ -263,19 +264,25 @@ pub struct Fields {
     context: String,
 }
 
-/// The value of a field, in a form that an update takes for the same bytes.
-struct FieldValue(Bytes, Format);
+/// The value of a field, in a form that an update takes for the same value.
+struct FieldValue {
+    bytes: Bytes,
+    content_type: String,
+    format: Format,
+}
 
 impl Serialize for FieldValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.1 == Format::Json
-            && let Some(json) = str::from_utf8(&self.0).ok().and_then(AnyJson::parse)
-            && !json.is_string()
+        if self.format == Format::Json
+            && self.content_type != JSON_STRING
+            && let Some(json) = str::from_utf8(&self.bytes).ok().and_then(AnyJson::parse)
+            // Without a type, the quotes may be a part of a text.
+            && (!json.is_string() || self.content_type == crate::body::JSON)
             && json.in_base64().is_none()
         {
             return json.serialize(serializer);
         }
-        JsonKey::new(&self.0).serialize(serializer)
+        JsonKey::new(&self.bytes).serialize(serializer)
     }
 }
 
@@ -287,7 +294,8 @@ impl Fields {
                 continue;
             };
             if field_type == FieldType::Value {
-                map.values.insert(name.to_owned(), FieldValue(value.clone(), format));
+                let content_type = attributes.as_ref().map(|own| own.content_type.clone()).unwrap_or_default();
+                map.values.insert(name.to_owned(), FieldValue { bytes: value.clone(), content_type, format });
             } else if let Some(total) = str::from_utf8(value).ok().and_then(AnyJson::parse) {
                 map.counters.insert(name.to_owned(), total);
             }
@@ -299,7 +307,7 @@ impl Fields {
     }
 
     pub fn values_len(&self) -> usize {
-        self.values.values().map(|value| value.0.len()).sum()
+        self.values.values().map(|value| value.bytes.len()).sum()
     }
 }
 
@@ -357,7 +365,12 @@ mod tests {
     #[test]
     fn a_field_that_is_read_as_json_is_set_to_the_same_bytes() {
         for value in [&b"x"[..], b"12", br#""x""#, br#"["AA=="]"#, br#"{"base64":"AA=="}"#, br#"{"a": 1}"#, b"\xff"] {
-            let read = serde_json::to_string(&FieldValue(Bytes::from_static(value), Format::Json)).unwrap();
+            let read = serde_json::to_string(&FieldValue {
+                bytes: Bytes::from_static(value),
+                content_type: String::new(),
+                format: Format::Json,
+            })
+            .unwrap();
             assert_eq!(serde_json::from_str::<AnyJson>(&read).unwrap().given().unwrap().into_bytes(), value);
         }
     }

@@ -49,7 +49,7 @@ struct Attempt {
 }
 
 fn set(name: &str, value: &str) -> Vec<(String, FieldChange)> {
-    vec![(name.to_owned(), FieldChange::Set(value.to_owned().into()))]
+    vec![(name.to_owned(), FieldChange::Set(value.to_owned().into(), String::new()))]
 }
 
 fn add(name: &str, delta: i64) -> Vec<(String, FieldChange)> {
@@ -123,7 +123,7 @@ impl Replica {
         for (_, (name, change, stamp)) in self.writes.iter().filter(|(id, _)| !self.gone.contains(id)) {
             match change {
                 FieldChange::Increment(delta) => *totals.entry(name).or_insert(0) += delta,
-                FieldChange::Set(value) => {
+                FieldChange::Set(value, _) => {
                     let last = values.entry(name).or_insert((stamp, value));
                     *last = (stamp, value).max(*last);
                 }
@@ -402,4 +402,21 @@ fn salvage_finds_the_unobserved_fields_and_counts_increments_once() {
     }
     assert_eq!(cluster.shown(), ["milk=7", "note=known"]);
     assert_eq!(unobserved(&lost.record, &read(&cluster), NOW).unwrap().len(), 1);
+}
+
+#[test]
+fn an_erasure_drops_a_settled_value_that_has_lost_to_a_concurrent_write() {
+    let (mut one, mut other) = (Replica::new(1), Replica::new(2));
+    one.attempt(&Attempt { changes: set("card", "secret"), issued: at(10), ..Attempt::default() }).unwrap();
+    other.attempt(&Attempt { changes: set("card", "removed"), issued: at(20), ..Attempt::default() }).unwrap();
+    let mut record = one.record.clone();
+    record.merge(&other.record, ConflictRule::Siblings);
+    let shown = fields(&record, NOW);
+    drop_hidden_values(&mut record, NOW, |dot| dot.origin == Origin(1));
+    assert!(has_hidden_values(&record), "a removal may still observe only the winner");
+    drop_hidden_values(&mut record, NOW, |_| true);
+    // An owner that still has the value does not bring it back.
+    record.merge(&one.record, ConflictRule::Siblings);
+    assert!(!record.encode().windows(6).any(|part| part == b"secret"));
+    assert_eq!(fields(&record, NOW), shown);
 }

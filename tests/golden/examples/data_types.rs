@@ -52,6 +52,7 @@ fn updates() -> Vec<Example> {
         request(
             "update a map",
             of(Operation::UpdateMap(MapUpdate {
+                content_types: None,
                 values: vec![("note".to_owned(), "ring twice".into())],
                 increments: vec![("milk".to_owned(), 2)],
                 removed: "context".into(),

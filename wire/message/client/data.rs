@@ -1,5 +1,7 @@
 //! Get, put and delete, single and in batches.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -167,6 +169,9 @@ pub struct MapUpdate {
     pub increments: Vec<(String, i64)>,
     /// The context of a get of the fields to remove; empty to remove none.
     pub removed: Bytes,
+    /// The media types of some of the values, by the names of their fields. They are dropped before cluster version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub content_types: Option<BTreeMap<String, String>>,
 }
 
 /// A value, and the values that it replaces.
@@ -207,10 +212,11 @@ impl Operation {
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
             Self::Increment(_) | Self::IncrementWithin { .. } => 0,
             Self::WriteItem { write, .. } => write.len(),
-            Self::UpdateMap(MapUpdate { values, increments, removed }) => {
+            Self::UpdateMap(MapUpdate { values, increments, removed, content_types }) => {
+                let types_len: usize = content_types.iter().flatten().map(|(name, text)| name.len() + text.len()).sum();
                 let values_len: usize = values.iter().map(|(name, value)| name.len() + value.len()).sum();
                 let names_len: usize = increments.iter().map(|(name, _)| name.len()).sum();
-                values_len + names_len + removed.len()
+                values_len + names_len + removed.len() + types_len
             }
             Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } | Self::TransactionStep(bytes) => {
                 bytes.len()

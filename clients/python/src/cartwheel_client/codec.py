@@ -7,6 +7,9 @@ from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 
+# The media type of a JSON string that is stored as its text, as the HTTP API stores it.
+JSON_STRING = "text/plain; charset=utf-8; json=string"
+
 
 @dataclass(frozen=True)
 class Codec(Generic[T]):

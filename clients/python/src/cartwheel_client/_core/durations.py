@@ -23,8 +23,7 @@ _NANOSECONDS = {
     }.items()
     for unit in units.split()
 }
-# humantime skips spaces even inside a number.
-_PART = r"([0-9][0-9\s]*)(?:\.\s*([0-9][0-9\s]*))?([^0-9\s.]+)\s*"
+_PART = r"([0-9]+)\s*(?:\.\s*([0-9]+)\s*)?([^0-9\s.]+)\s*"
 
 
 def seconds(name: str, duration: object) -> float:
@@ -51,8 +50,7 @@ def _parse(name: str, text: str) -> int | None:
     if not re.fullmatch(f"0|(?:{_PART})+", text):
         return None
     total = 0
-    for part in re.findall(_PART, text):
-        whole, fraction, unit = ("".join(piece.split()) for piece in part)
+    for whole, fraction, unit in re.findall(_PART, text):
         if unit == "M":
             n = f"{whole}.{fraction}" if fraction else whole
             raise ValueError(

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
-from ..codec import BYTES, Codec
+from ..codec import BYTES, JSON, JSON_STRING, Codec
 from ..errors import (
     BadValue,
     BatchError,
@@ -147,7 +147,12 @@ class Operations(Generic[T]):
         content = None if request_id is None else messages.pack((names, encoded))
         write = functools.partial(Write, self._exchange.clock, self._name, key)
         if encoded or deltas:
-            own = own._replace(operation={"UpdateMap": (encoded, deltas, context)})
+            update: tuple[object, ...] = (encoded, deltas, context)
+            # Without its type, a reader could not tell a JSON string from a text with quotes.
+            strings = [name for name, value in encoded if value.startswith(b'"')]
+            if strings and self._codec.content_type == JSON.content_type:
+                update += (dict.fromkeys(strings, JSON.content_type),)
+            own = own._replace(operation={"UpdateMap": update})
             put = write(b"", b"", None, levels, request_id, own, content)
             decode = functools.partial(messages.map_updated, found)
             return (yield from self._send(messages.PUT, put, decode, deadline))
@@ -425,6 +430,9 @@ class Operations(Generic[T]):
 
     def _value(self, sibling: list[Any]) -> Any:
         try:
+            is_string = sibling[1] is not None and sibling[1][0] == JSON_STRING
+            if is_string and self._codec.content_type == JSON.content_type:
+                return self._codec.decode(JSON.encode(sibling[0].decode()))
             return self._codec.decode(sibling[0])
         except Exception:
             # The counter of a map is decimal text, whatever the codec of the map's values.
