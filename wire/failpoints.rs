@@ -272,8 +272,6 @@ planted_bugs! {
     ExpireConcurrentWrites,
     /// An index entry is written with a later batch than its record.
     IndexOutsideTheBatch,
-    /// Every owner decides conditional writes.
-    CheckConditionAnywhere,
     /// A remove covers later dots of the origins that it has observed.
     RemoveUnobservedAdds,
     /// The versions of old origins are folded without their totals.
@@ -558,6 +556,8 @@ RunAPipelineInParallel,
 TruncateWithAMajority,
 /// The registers of a slice are served again after a majority of its owners has lost its data.
 ServeLostSlices,
+/// A conditional write outside a linearizable bucket asks for no promises.
+WriteWithoutPromises,
     /// A replica removes the entry of a local index with the record that needs it.
     RemoveALocalEntryAtOnce,
     /// A node purges the removal of an entry although the get of its item has failed.

@@ -159,6 +159,9 @@ impl ReplicaActor {
                     self.effects.push(refusal);
                     continue;
                 }
+                if let Action::Acceptor(_, AcceptorRequest::PromiseKey(_)) = command.action {
+                    self.machine.key_promises().set_time(self.parts.runtime.clock.now());
+                }
                 if let Action::Acceptor(_, AcceptorRequest::Pull(..)) = command.action {
                     self.machine.update_time(self.parts.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN));
                 }
@@ -347,7 +350,9 @@ impl ReplicaActor {
 }
 
 fn machine(parts: &ReplicaParts, entropy: &mut dyn Entropy) -> Replica<Requester> {
-    Replica::new(parts.shard, parts.secret.clone(), parts.cache_bytes, entropy)
+    let mut machine = Replica::new(parts.shard, parts.secret.clone(), parts.cache_bytes, entropy);
+    *machine.key_promises() = cartwheel::replica::KeyPromises::starting_at(parts.runtime.clock.now());
+    machine
 }
 
 impl Actor for ReplicaActor {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::conditional::{Conditional, Promising, Releasing};
 use super::explaining;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
@@ -13,7 +14,7 @@ use super::options::CoordinatorOptions;
 use super::peers::{PeerCredits, Peers};
 use super::plan::{Plan, Work, options};
 use super::read::Read;
-use super::read_first::NextWrite;
+use super::read_first::{Next, NextStep};
 use super::read_reply::Wanted;
 use super::request::{ClientRequest, KeyRequest};
 use super::slab::Slab;
@@ -256,7 +257,10 @@ impl<C> Coordinator<C> {
         now: Moment,
         effects: &mut Vec<Effect<C>>,
     ) {
-        self.proposer(now, effects).on_acceptor(from, id, reply);
+        if self.linearizable.owns(id) {
+            return self.proposer(now, effects).on_acceptor(from, id, reply);
+        }
+        self.step(id, now, effects, |state, step| state.on_reply(from, ReplicaReply::Acceptor(reply), step));
     }
 
     pub fn on_forwarded(
@@ -405,7 +409,7 @@ impl<C> Coordinator<C> {
         self.end_step(id, now, effects);
     }
 
-    /// Frees the memory that an operation no longer needs, and starts the write that has waited for its read.
+    /// Frees the memory that an operation no longer needs, and starts the operation that follows it.
     fn end_step(&mut self, id: OperationId, now: Moment, effects: &mut Vec<Effect<C>>) {
         let Some(operation) = self.operations.get_mut(id) else {
             return;
@@ -418,21 +422,25 @@ impl<C> Coordinator<C> {
             self.operations.remove(id);
         }
         if let Some(next) = next {
-            self.write(*next, now, effects);
+            self.start_next(*next, now, effects);
         }
     }
 
-    /// Starts the second half of a read-then-write request, unless the read has used up the request's time.
-    fn write(&mut self, next: NextWrite<C>, now: Moment, effects: &mut Vec<Effect<C>>) {
-        let NextWrite { mut common, write } = next;
-        if common.deadline <= now
-            && let Some(client) = common.client.take()
-        {
-            let none = common.replica_set.track_write(&common.quorum).tally();
-            let late = common.timed_out(none, now);
-            return effects.push(Effect::Reply(client, Err(late)));
+    /// Starts the next operation of a request. A write does not start if the read has used up the request's time.
+    fn start_next(&mut self, Next { mut common, step: mut next }: Next<C>, now: Moment, effects: &mut Vec<Effect<C>>) {
+        if matches!(next, NextStep::Write(_)) && common.deadline <= now {
+            let late = common.timed_out(common.replica_set.track_write(&common.quorum).tally(), now);
+            match common.attempt.take() {
+                Some(attempt) => next = NextStep::Release(attempt, super::conditional::Then::Fail(late)),
+                None => return effects.extend(common.client.take().map(|client| Effect::Reply(client, Err(late)))),
+            }
         }
-        self.insert(common, now, effects, |step| State::Write(Write::start(write, false, step)));
+        self.insert(common, now, effects, |step| match next {
+            NextStep::Promise(conditional) => State::Promising(Box::new(Promising::start(conditional, step))),
+            NextStep::Read(write) => State::Read(Box::new(Read::start_for(write, step))),
+            NextStep::Write(write) => State::Write(Write::start(write, false, step)),
+            NextStep::Release(attempt, then) => State::Releasing(Box::new(Releasing::start(*attempt, then, step))),
+        });
     }
 
     fn begin(&mut self, request: ClientRequest<C>, plan: Plan, now: Moment, effects: &mut Vec<Effect<C>>) {
@@ -451,10 +459,15 @@ impl<C> Coordinator<C> {
             ..Common::new(request.client, kind, target, view, quorum, times)
         };
         let (key_request, repeated) = (request.key_request, request.repeated);
+        let takes_promises = self.takes_promises();
+        let offset_max = Option::as_ref(&self.clocks).map_or(Duration::ZERO, ClockOffsets::limit);
         self.insert(common, now, effects, |step| match work {
             Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, Wanted::of(key_request), step))),
             Work::Write(write) if write.is_update() => State::Read(Box::new(Read::start_for(write, step))),
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
+            Work::ReadFirst(put) if takes_promises => {
+                State::Promising(Box::new(Promising::start(Conditional::new(put, repeated, offset_max), step)))
+            }
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),
         });

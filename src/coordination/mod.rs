@@ -5,7 +5,7 @@
 //!                                               └─► one is down: to a fallback, with a hint ─┘
 //!   read     local replica ─► digest to the others ─► R places agree ────────────────► reply
 //!                                               └─► they differ: merge, write back to W ─┘
-//!   if       a conditional write: a read, then a write
+//!   if       a conditional write: promises ─► read ─► write ─► release
 //!   forward  this node is no owner: the first available owner coordinates, or else a fallback
 //!   repair   after a read or write that found a corrupt record: all other owners ─► their merge
 //!   hints    after a write that owners have missed: the local replica stores a hint for each
@@ -17,6 +17,7 @@
 //! late replies still trigger read repair, and credits are released exactly once.
 
 mod client_write;
+mod conditional;
 mod corrupt_repair;
 mod explaining;
 mod fallbacks;

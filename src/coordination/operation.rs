@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::conditional::{Promising, Releasing};
 use super::corrupt_repair::CorruptRepair;
 use super::forward::Forwarding;
 use super::handoff::Handoff;
@@ -25,6 +26,8 @@ pub(super) struct Operation<C> {
 pub(super) enum State {
     Write(Write),
     Read(Box<Read>),
+    Promising(Box<Promising>),
+    Releasing(Box<Releasing>),
     Forward(Forwarding),
     CorruptRepair(Box<CorruptRepair>),
     Hinting(Hinting),
@@ -49,10 +52,10 @@ impl<C> Operation<C> {
     /// hedged, or it is a write with an overdue acknowledgement.
     pub(super) fn is_due(&self, now: Moment, silent_after: Duration) -> bool {
         let slow = match &self.state {
-            State::Read(_) => true,
+            State::Read(_) | State::Promising(_) => true,
             State::Forward(_) => self.common.waits_since(now) >= LATE_AFTER,
             State::Write(_) => self.common.waits_since(now) >= silent_after,
-            State::CorruptRepair(_) | State::Hinting(_) | State::Handoff(_) => false,
+            State::Releasing(_) | State::CorruptRepair(_) | State::Hinting(_) | State::Handoff(_) => false,
         };
         !self.common.is_answered() && (slow || self.common.deadline <= now)
     }
@@ -72,6 +75,8 @@ impl State {
         match self {
             Self::Write(write) => write.on_reply(place, reply, step),
             Self::Read(read) => read.on_reply(place, reply, step),
+            Self::Promising(promising) => promising.on_reply(place, &reply, step),
+            Self::Releasing(releasing) => releasing.on_reply(place, &reply, step),
             Self::CorruptRepair(repair) => repair.on_reply(place, reply, step),
             Self::Hinting(hinting) => hinting.on_reply(place, reply, step),
             Self::Handoff(handoff) => handoff.on_reply(place, reply, step),
@@ -106,13 +111,15 @@ impl State {
                 read.on_silence(step);
             }
             Self::Read(read) => read.hedge(step),
+            Self::Promising(promising) => promising.on_time(step),
+            Self::Releasing(releasing) if late => releasing.time_out(step),
             Self::Write(write) if late => write.time_out(step),
             Self::Write(write) => write.on_silence(step),
             Self::Forward(forward) if late => forward.time_out(step),
             Self::Forward(forward) => forward.hedge(step),
             Self::Handoff(_) if late => Handoff::time_out(step),
             Self::CorruptRepair(_) if late => CorruptRepair::release(step),
-            Self::CorruptRepair(_) | Self::Hinting(_) | Self::Handoff(_) => {}
+            Self::Releasing(_) | Self::CorruptRepair(_) | Self::Hinting(_) | Self::Handoff(_) => {}
         }
     }
 

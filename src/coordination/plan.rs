@@ -114,6 +114,12 @@ impl<C> Coordinator<C> {
         self.operations() >= OPERATIONS_MAX / 8 * 7 || self.held >= OPERATION_BYTES_MAX / 4 * 3
     }
 
+    /// Whether conditional writes take promises, which nodes of release 1.2 don't know.
+    pub(super) fn takes_promises(&self) -> bool {
+        self.ring.active_version() >= crate::message::hello::VERSION_OF_2_0
+            && !failpoints::is_planted(PlantedBug::WriteWithoutPromises)
+    }
+
     /// Locates the key of a request, if the coordinator has room for the request.
     #[inline]
     pub(super) fn admit(&self, key_request: &KeyRequest) -> Result<Target, RequestError> {
@@ -133,11 +139,22 @@ impl<C> Coordinator<C> {
         wall: WallTime,
     ) -> Result<Plan, RequestError> {
         let key_request = &request.key_request;
-        let mut quorum = target.quorum(&options(key_request))?;
+        let mut options = options(key_request);
+        let mut quorum = target.quorum(&options)?;
+        // Any two conditional writes must meet at an owner, which neither a minority nor the majority of one zone ensures.
+        if key_request.condition().is_some() && self.takes_promises() {
+            let majority = crate::quorum::majority(target.bucket.n);
+            for (option, level) in [(&mut options.r, quorum.r), (&mut options.w, quorum.w)] {
+                if level == QuorumKind::Local || matches!(level, QuorumKind::Count(count) if count < majority) {
+                    *option = QuorumKind::Quorum;
+                }
+            }
+            quorum = target.quorum(&options)?;
+        }
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
-        target.joint_quorum = self.ring.joint_quorum(&target, &options(key_request));
+        target.joint_quorum = self.ring.joint_quorum(&target, &options);
         if let KeyRequest::Get(get) = key_request
             && get.options.w != QuorumKind::default()
         {

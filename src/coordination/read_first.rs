@@ -10,16 +10,25 @@
 //! The write is a separate operation from the read: late replies to the read or to its read repair must not count as
 //! acknowledgements of the write.
 
+use super::conditional::{Attempt, Conditional, Then};
 use super::read_merge::ReadMerge;
 use super::step::Common;
 use crate::replica::ClientWrite;
 use crate::version::Record;
 
-/// The write of a request that reads first, which starts as soon as the preceding read of the key has ended.
+/// The next operation of a request, which starts as soon as the preceding one has handed the client over.
 #[derive(Debug)]
-pub(super) struct NextWrite<C> {
+pub(super) struct Next<C> {
     pub(super) common: Common<C>,
-    pub(super) write: Box<ClientWrite>,
+    pub(super) step: NextStep,
+}
+
+#[derive(Debug)]
+pub(super) enum NextStep {
+    Promise(Conditional),
+    Read(Box<ClientWrite>),
+    Write(Box<ClientWrite>),
+    Release(Box<Attempt>, Then),
 }
 
 impl<C> Common<C> {
@@ -32,20 +41,30 @@ impl<C> Common<C> {
 
     /// Ends the read, and hands its client over to the write.
     pub(super) fn write_next(&mut self, mut write: Box<ClientWrite>, found: &Record) {
-        let Some(client) = self.client.take() else {
-            return;
-        };
         if let Some(terms) = &mut write.terms {
             terms.found = found.clone();
         }
-        let value_len = write.values_len();
+        self.hand_over(NextStep::Write(write));
+    }
+
+    /// Hands the client over to the next operation of its request.
+    pub(super) fn hand_over(&mut self, step: NextStep) {
+        let Some(client) = self.client.take() else {
+            return;
+        };
+        let held = match &step {
+            NextStep::Write(write) => self.target.key.len() + write.values_len(),
+            NextStep::Promise(_) | NextStep::Read(_) | NextStep::Release(..) => self.held,
+        };
         let (target, times) = (self.target.clone(), (self.started, self.deadline));
         let common = Self {
             explain: self.explain.take(),
+            attempt: self.attempt.take(),
             needs_silent: self.needs_silent,
-            held: self.target.key.len() + value_len,
+            time: self.time,
+            held,
             ..Self::new(client, self.kind, target, self.view, self.quorum, times)
         };
-        self.next = Some(Box::new(NextWrite { common, write }));
+        self.next = Some(Box::new(Next { common, step }));
     }
 }

@@ -9,7 +9,7 @@ use super::hinting::needs_a_hint;
 use super::latency::ObservedP95;
 use super::options::CoordinatorOptions;
 use super::peers::{NoCredit, Peers};
-use super::read_first::NextWrite;
+use super::read_first::Next;
 use super::replica_set::ReplicaSet;
 use crate::bucket::BucketDurability;
 use crate::counters::CoordinatorCounters;
@@ -66,8 +66,10 @@ pub(super) struct Common<C> {
     pub(super) missed: Places,
     /// Whether this read only informs an add or an increment, and so needs neither a sync nor a quorum.
     pub(super) precedes_an_update: bool,
-    /// The write that follows this read.
-    pub(super) next: Option<Box<NextWrite<C>>>,
+    /// The operation that follows this one.
+    pub(super) next: Option<Box<Next<C>>>,
+    /// Set during the read and the write of a conditional write that has its promises.
+    pub(super) attempt: Option<Box<super::conditional::Attempt>>,
 }
 
 /// An operation, together with the coordinator state that it needs to handle one input.
@@ -115,6 +117,7 @@ impl<C> Common<C> {
             missed: Places::default(),
             precedes_an_update: false,
             next: None,
+            attempt: None,
         }
     }
 
@@ -142,7 +145,7 @@ impl<C> Common<C> {
         }
     }
 
-    fn address(&self) -> Address {
+    pub(super) fn address(&self) -> Address {
         Address { bucket: self.target.bucket.id, key: self.target.key.clone() }
     }
 
@@ -297,7 +300,7 @@ impl<C> Step<'_, C> {
         self.execute(read);
     }
 
-    fn take_credits(&mut self, place: usize, bytes: usize) -> Result<(), ReplicaError> {
+    pub(super) fn take_credits(&mut self, place: usize, bytes: usize) -> Result<(), ReplicaError> {
         let (node, needs_silent) = (self.common.replica_set.node(place), self.common.needs_silent);
         let taken = self.peers.take_replica(node, bytes, self.now, needs_silent);
         match taken {
@@ -361,7 +364,9 @@ impl<C> Step<'_, C> {
 
     /// Replies to the client, unless the client already has a reply.
     pub(super) fn reply(&mut self, outcome: Result<ClientReply, RequestError>) {
-        if let Some(client) = self.common.client.take() {
+        if let Some(attempt) = self.common.attempt.take() {
+            attempt.end(outcome, self);
+        } else if let Some(client) = self.common.client.take() {
             self.effects.push(Effect::Reply(client, outcome));
         }
     }

@@ -148,7 +148,17 @@ impl Write {
     fn stored<C>(&mut self, place: usize, outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
         match outcome {
             Ok(()) => {
-                step.common.replica_set.acknowledge(place, &mut self.tracker);
+                match &mut step.common.attempt {
+                    // This owner has not kept other nodes out, so its copy proves no win.
+                    Some(attempt) if !attempt.granted.contains(place) => {
+                        step.common.replica_set.fail(place, &mut self.tracker)
+                    }
+                    Some(attempt) => {
+                        attempt.stored.insert(place);
+                        step.common.replica_set.acknowledge(place, &mut self.tracker);
+                    }
+                    None => step.common.replica_set.acknowledge(place, &mut self.tracker),
+                }
                 step.note(place, || ExplainStep::Stored);
             }
             // The local replica did not queue the write, and no other owner was asked.
@@ -176,8 +186,11 @@ impl Write {
         if step.common.is_answered() {
             return;
         }
+        // A conditional write needs its own replica too.
+        let local = step.local_place().filter(|_| step.common.attempt.is_some());
         match self.tracker.progress() {
             QuorumState::Pending => {}
+            QuorumState::Met if local.is_some_and(|local| step.common.puts.contains(local)) => {}
             QuorumState::Met => self.reply(step),
             QuorumState::Unreachable if self.send_to_silent(step) => self.settle(step),
             QuorumState::Unreachable => step.unreachable(self.tracker.tally()),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Address;
 use crate::layout::View;
-use crate::node::OperationId;
+use crate::node::{NodeId, OperationId};
 use crate::register::{Ballot, RecoveryState, Round, Stage};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
@@ -53,6 +53,27 @@ pub enum AcceptorRequest {
     Fetch,
     /// Like `Accept`. The box keeps every command of a replica small.
     AcceptWithOutcomes(Box<AcceptWithOutcomes>),
+    /// Asks for the promise of a key outside linearizable buckets, for an attempt of a conditional write.
+    PromiseKey(Box<KeyPromise>),
+    /// Ends the promise of this attempt. The reply says whether the promise was still open.
+    ReleaseKey(Box<AttemptOfWrite>),
+}
+
+/// One attempt of a conditional write: its coordinator, and the operation that has asked for its promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttemptOfWrite {
+    pub node: NodeId,
+    pub operation: OperationId,
+}
+
+/// The request for a promise that no other node writes a key with a condition (REPLICATION.md, "Conditional writes").
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyPromise {
+    pub attempt: AttemptOfWrite,
+    /// The stamp of the write in a last-writer-wins bucket, and otherwise zero.
+    pub stamp: Stamp,
+    /// The latest stamp that any coordinator can be using at this moment: the cluster time plus the error of two clocks.
+    pub stamps_up_to: WallTime,
 }
 
 /// The record of an item, and the outcomes that its batch has evicted from that record.
@@ -107,6 +128,10 @@ pub enum AcceptorReply {
     /// The round or the stage of the request has ended. The acceptor has promised at least this round.
     Refused(Round),
     Failed(ReplicaError),
+    /// The key is promised to the attempt; after a release, it was until then.
+    KeyPromised,
+    /// The key is not promised to the attempt. A later attempt needs a stamp above this one.
+    KeyRefused(Stamp),
 }
 
 impl AcceptorRequest {

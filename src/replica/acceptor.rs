@@ -43,6 +43,10 @@ impl<A: Clone> Command<A> {
             }
             return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(error))));
         }
+        // The promise of a key has no stage, and belongs to no register.
+        if let Action::Acceptor(_, AcceptorRequest::PromiseKey(_) | AcceptorRequest::ReleaseKey(_)) = self.action {
+            return None;
+        }
         // The coordinator may not have heard of the loss yet.
         if ring.check_not_lost(self.key.slice()).is_err() {
             return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::Rebuilding))));
@@ -66,6 +70,23 @@ pub(super) fn check_stage(ring: &Ring, node: NodeId, slice: SliceId, stage: Stag
 impl<A: Clone> Replica<A> {
     pub fn promises(&self) -> &Promises {
         &self.pipeline.promises
+    }
+
+    pub fn key_promises(&mut self) -> &mut super::KeyPromises {
+        &mut self.policy.key_promises
+    }
+
+    /// The reply to a request for the promise of a key, which needs no record; `None` for any other command.
+    pub(super) fn serve_key_promise(&mut self, command: &Command<A>) -> Option<AcceptorReply> {
+        match &command.action {
+            Action::Acceptor(_, AcceptorRequest::PromiseKey(request)) => {
+                Some(self.key_promises().promise(&command.key, **request))
+            }
+            Action::Acceptor(_, AcceptorRequest::ReleaseKey(attempt)) => {
+                Some(self.key_promises().release(&command.key, **attempt))
+            }
+            _ => None,
+        }
     }
 
     pub fn dedup_histories(&mut self) -> &mut DedupHistories {
@@ -187,6 +208,7 @@ impl<A: Clone> Replica<A> {
                 }
                 return self.accept(command, stage, &accept.record, found, effects);
             }
+            AcceptorRequest::PromiseKey(_) | AcceptorRequest::ReleaseKey(_) => return Err(MALFORMED),
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
                 // Only a fetch includes the record in the reply.

@@ -10,7 +10,7 @@ use crate::crdt::map::{self, FieldChange};
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
 use crate::message::client::{Condition, RequestError};
-use crate::message::register::{AcceptorReply, AcceptorRequest};
+use crate::message::register::{AcceptorReply, AcceptorRequest, AttemptOfWrite};
 use crate::message::replica::PutReason;
 use crate::node::{NodeId, OperationId};
 use crate::register::{Proposal, Proposed, Stage};
@@ -228,6 +228,16 @@ pub struct Terms {
     pub found: Record,
     /// Set if a disk or quota is full: the write is then refused if it needs space.
     pub out_of_space: Option<OutOfSpace>,
+    /// Set for a conditional write whose key a majority has promised.
+    pub promised: Option<Promised>,
+}
+
+/// The attempt of a conditional write that holds the promises.
+#[derive(Clone, Copy, Debug)]
+pub struct Promised {
+    pub attempt: AttemptOfWrite,
+    /// Whether an earlier attempt has an unknown outcome.
+    pub is_retry: bool,
 }
 
 /// An operation on a set, a counter or a map.
@@ -253,6 +263,10 @@ pub struct WriteResult {
 impl ClientWrite {
     pub fn condition(&self) -> Option<&Condition> {
         self.terms.as_ref()?.condition.as_ref()
+    }
+
+    pub fn promised(&self) -> Option<Promised> {
+        self.terms.as_ref()?.promised
     }
 
     pub fn is_update(&self) -> bool {

@@ -292,6 +292,9 @@ impl<A: Clone> Replica<A> {
             let has = dots.iter().all(|dot| clocks.covers(slice, *dot));
             return effects.push(command.reply(ReplicaReply::Processed(has)));
         }
+        if let Some(reply) = self.serve_key_promise(&command) {
+            return effects.push(command.reply(ReplicaReply::Acceptor(reply)));
+        }
         if let Action::Acceptor(
             stage,
             AcceptorRequest::Probe | AcceptorRequest::Begin(_) | AcceptorRequest::Prepare(_),

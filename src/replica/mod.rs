@@ -25,6 +25,7 @@ mod finished;
 mod found;
 mod hints;
 mod holds;
+mod key_promises;
 mod large_reads;
 mod loads;
 mod local_indexes;
@@ -43,9 +44,10 @@ mod sizes;
 mod write;
 
 pub use command::{
-    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms, Update,
-    WriteResult,
+    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, Promised, PulledRecord, ReplicaReply, Terms,
+    Update, WriteResult,
 };
+pub use key_promises::KeyPromises;
 pub use local_indexes::LocalIndexes;
 pub use machine::Replica;
 pub use queries::{DeadRangeCheck, OwnerQuery};

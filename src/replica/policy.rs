@@ -59,6 +59,7 @@ pub(super) struct Policy {
     secret: ContextSecret,
     pub(super) mint: Mint,
     finished: FinishedRequests,
+    pub(super) key_promises: super::KeyPromises,
     /// Keys that were found corrupt and not written since. The shard has already drawn a new origin for each.
     corrupt_keys: BTreeSet<StoredKey>,
     pub(super) pruning: Pruning,
@@ -76,6 +77,7 @@ impl Policy {
             shard,
             secret,
             mint: Mint::new(entropy, shard, GenerationTag::UNKNOWN),
+            key_promises: super::KeyPromises::default(),
             finished: FinishedRequests::seeded(entropy.next_u64()),
             corrupt_keys: BTreeSet::new(),
             pruning: Pruning::default(),
@@ -184,6 +186,7 @@ impl Policy {
     pub(super) fn renew_origin(&mut self, entropy: &mut dyn Entropy) {
         self.mint = Mint::new(entropy, self.shard, self.origin().tag());
         self.finished.clear();
+        self.key_promises.end_all();
         self.counters.origins += 1;
     }
 
@@ -448,7 +451,14 @@ impl Policy {
         ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
         self.mint.check(&write.context.history)?;
-        if let Some(earlier) = self.earlier_attempt(&existing, write, command) {
+        let earlier = self.earlier_attempt(&existing, write, command);
+        if let Some(promised) = write.promised() {
+            if !self.key_promises.is_open(&command.key, promised.attempt) {
+                return Err(RequestError::overloaded());
+            }
+            condition::check_promised(write, &existing, command.rule, earlier.is_some())?;
+        }
+        if let Some(earlier) = earlier {
             data_types::mark_fields_repeated(&mut existing, write);
             return Ok((write::repeat(existing, write, earlier), true));
         }

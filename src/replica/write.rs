@@ -249,7 +249,11 @@ pub(super) fn seal_with<'secret>(
 /// The record's stamp is ignored if the client has issued a stamp: a delayed write must lose to later writes.
 pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
     let seen = write.context.stamp;
-    if write.deletes_what_it_saw() && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
+    // A conditional delete that has won must also outrank a racing put whose outcome is unknown.
+    if write.deletes_what_it_saw()
+        && write.promised().is_none()
+        && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut)
+    {
         return seen;
     }
     if failpoints::is_planted(PlantedBug::IgnoreContextStamp) {
