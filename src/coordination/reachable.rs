@@ -45,7 +45,6 @@ impl<C> Coordinator<C> {
                 || self.peers.is_linked(**owner) && self.peers.detector.state(**owner) != PeerState::Down
         };
         target.readers().iter().find(is_up) == Some(&self.node)
-            || failpoints::is_planted(PlantedBug::CheckConditionAnywhere)
     }
 
     /// Refuses a request up front if it can't reach its quorum. Returns whether the quorum needs silent replicas. A

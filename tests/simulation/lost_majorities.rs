@@ -48,3 +48,10 @@ fn fallback_writes_for_force_removed_owners_are_read_before_the_rebalance_ends()
         report.assert_clean();
     }
 }
+
+#[test]
+fn registers_are_refused_after_two_lost_disks_until_an_operator_accepts_the_loss() {
+    for seed in seeds() {
+        lost_majorities::lock_on_two_lost_disks(seed).run().assert_clean();
+    }
+}

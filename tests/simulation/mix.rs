@@ -20,6 +20,7 @@ const SEEDS: u64 = 100;
 const NOT_MIXED: &[(&str, &str)] = &[
     ("RestoreBegin", "it needs a second cluster: tests/process/backup.rs"),
     ("AskExtension", "the mix runs no extension: examples/aggregate sends it under random faults"),
+    ("AcceptDataLoss", "the mix never loses the disks of a majority: lost_majorities.rs"),
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),

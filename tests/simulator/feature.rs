@@ -114,6 +114,8 @@ pub enum Feature {
     Erasures,
     /// With `NewestVersion`: linearizable buckets and tables get histories, which a reader follows.
     History,
+    /// Clients race through different nodes: conditional puts, Redis pipelines, and puts behind a truncation.
+    Races,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -180,7 +182,7 @@ impl Feature {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
         drawn
-            .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges])
+            .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges, Races])
             .chain(ALONE)
             .chain(faults.map(Fault))
     }
@@ -229,9 +231,14 @@ impl Features {
         }
         // Most runs with `Upgrade` keep their old nodes.
         let newest_chance = if own.has(Upgrade) { 30 } else { 90 };
-        for (feature, chance) in
-            [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10), (KeyLogs, 70), (DeadRanges, 80)]
-        {
+        for (feature, chance) in [
+            (NewestVersion, newest_chance),
+            (Hedging, 75),
+            (ManyNodes, 10),
+            (KeyLogs, 70),
+            (DeadRanges, 80),
+            (Races, 40),
+        ] {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
             }
@@ -310,12 +317,21 @@ impl Features {
     }
 
     /// Removes the features that lack another feature, or exclude another.
+    pub(crate) fn destroys_records(&self) -> bool {
+        self.0.iter().any(|feature| matches!(feature, Fault(kind) if kind.destroys()))
+    }
+
     fn resolve(&mut self) {
         self.prepare_snapshots();
         self.spare_a_single_node();
         if !self.has(NewestVersion) {
             self.0.remove(&Maps);
             self.0.remove(&History);
+        }
+        // These lose the disks of a majority, or run a node twice. One repair mechanism alone does not heal the buckets.
+        let excluding = [SingleNode, OldSnapshot, Fault(FaultKind::RollBackAll), Fault(FaultKind::StartDuplicate)];
+        if !self.has(NewestVersion) || excluding.into_iter().chain(ALONE).any(|feature| self.has(feature)) {
+            self.0.remove(&Races);
         }
         if self.need_buckets() {
             self.0.insert(Values);

@@ -257,3 +257,46 @@ async fn begin_without(cluster: &Cluster, client: &Client, lost: &[u64]) -> u64 
         cluster.sleep(secs(2)).await;
     }
 }
+
+/// A lock is taken while node 3 is down, and then the other two nodes lose their disks.
+pub fn lock_on_two_lost_disks(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).named("a lock on two lost disks");
+    simulation
+        .configure(|config| config.ring.partitions = 8)
+        .client("alice", take_a_lock_twice)
+        .at(secs(15), Fault::Crash(vec![3]))
+        .at(secs(20), Fault::Crash(vec![1, 2]))
+        .at(secs(21), Fault::Wipe(1))
+        .at(secs(21), Fault::Wipe(2))
+        .at(secs(22), Fault::Restart(vec![1, 2]))
+        .at(secs(25), Fault::Restart(vec![3]))
+        .at(secs(60), Fault::Crash(vec![1, 2, 3]))
+        .at(secs(61), Fault::Restart(vec![1, 2, 3]))
+        .at_most(secs(300))
+}
+
+async fn take_a_lock_twice(cluster: Cluster) -> ClientResult {
+    let client = cluster.client().await.unrecorded().clone();
+    let conflict = cartwheel::version::ConflictRule::Linearizable;
+    let policy = cartwheel::bucket::Bucket::default_bucket(3);
+    client.create_bucket(cartwheel::bucket::Bucket { name: "locks".to_owned(), conflict, ..policy.clone() }).await?;
+    client.create_bucket(cartwheel::bucket::Bucket { name: "notes".to_owned(), ..policy }).await?;
+    let locks = client.bucket("locks");
+    cluster.until(secs(17)).await;
+    cluster.retry(async || locks.put("lock", "alice").await).await?;
+    // Before and after the restart of all nodes.
+    for time in [50, 75] {
+        cluster.until(secs(time)).await;
+        match locks.put("lock", "bob").if_absent().await {
+            Err(error) if error.to_string().contains("cartwheel cluster accept-data-loss") => {}
+            other => cluster.fail(format!("the lock was not refused at {time} s: {other:?}")),
+        }
+        client.bucket("notes").replace("other", "buckets stay readable and writable").await?;
+    }
+    if client.cluster().await?.buckets_with_lost_slices.first().is_none_or(|name| name != "locks") {
+        cluster.fail("the cluster does not name the bucket");
+    }
+    client.accept_data_loss().await?;
+    cluster.retry(async || locks.put("lock", "bob").await).await?;
+    Ok(())
+}

@@ -11,7 +11,7 @@ use futures::future::{OptionFuture, join, try_join};
 
 use crate::clients::{
     CLIENT_OF_COPY, ClientResult, Cluster, DYNAMODB_PORT, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal,
-    flood, keep_copies, operate, probe, use_old_copy, work,
+    flood, keep_copies, operate, probe, race, use_old_copy, work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -95,7 +95,10 @@ pub fn simulation_of(seed: u64, features: &Features, nodes: Option<u64>) -> Simu
     simulation.client("operator", async move |cluster: Cluster| -> ClientResult {
         let probes = OptionFuture::from(features.has(Feature::Probes).then(|| probe(cluster.named("prober"))));
         let floods = OptionFuture::from(features.has(Feature::Floods).then(|| flood(cluster.named("greedy"), until)));
-        let (operated, _) = join(operate(cluster, features, typed, until), join(probes, floods)).await;
+        let races =
+            OptionFuture::from(features.has(Feature::Races).then(|| race(cluster.named("racer"), &features, until)));
+        let (operated, _) =
+            join(operate(cluster, features.clone(), typed, until), join(join(probes, floods), races)).await;
         operated
     })
 }

@@ -104,14 +104,23 @@ impl MetadataCommands<'_> {
 
     pub(super) async fn truncate_bucket(&self, dice: &mut Dice) {
         let bucket = *dice.pick(&self.load.buckets);
-        self.record("command: bucket truncate", None, Some(bucket), self.client.truncate_bucket(bucket.name())).await;
+        // A forced truncation is the one that meets members that are down.
+        let truncate = async {
+            if self.number().is_multiple_of(3) {
+                self.client.truncate_bucket(bucket.name()).await
+            } else {
+                self.client.force_truncate_bucket(bucket.name()).await
+            }
+        };
+        self.record("command: bucket truncate", None, Some(bucket), truncate).await;
     }
 
     /// Deletes a bucket and creates it again.
     pub(super) async fn delete_bucket(&self, dice: &mut Dice) {
         let bucket = *dice.pick(&self.load.buckets);
         let sets = (Setting::Bucket(bucket), Setting::ABSENT);
-        self.record("command: bucket delete", Some(sets), Some(bucket), self.client.delete_bucket(bucket.name())).await;
+        self.record("command: bucket delete", Some(sets), Some(bucket), self.client.force_delete_bucket(bucket.name()))
+            .await;
         self.create_bucket(bucket).await;
     }
 

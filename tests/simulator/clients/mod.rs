@@ -22,6 +22,7 @@ mod old_copy;
 mod operator;
 mod partitions;
 mod prober;
+mod races;
 mod recorded;
 mod recovery;
 mod redis_client;
@@ -50,6 +51,7 @@ pub use layout_commands::{change_layouts, change_member};
 pub(crate) use old_copy::{CLIENT_OF_COPY, use_old_copy};
 pub(crate) use operator::operate;
 pub(crate) use prober::probe;
+pub(crate) use races::race;
 pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,

@@ -287,7 +287,9 @@ impl TypedWorker<'_> {
             }
             Plain::UpdateMap { removed, values, increments } => {
                 let update = removed.into_iter().fold(bucket.map(key).update(), MapUpdate::remove);
-                let update = values.into_iter().fold(update, |update, (name, value)| update.set(name, value));
+                let update = values
+                    .into_iter()
+                    .fold(update, |update, (name, value)| update.set_typed(name, value, "text/plain"));
                 let update = increments.into_iter().fold(update, |update, (name, delta)| update.increment(name, delta));
                 with_ttl!(self, write, ttl, update).send().map_ok(|done| Some((done.written, done.total))).boxed_local()
             }

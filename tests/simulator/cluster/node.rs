@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel::config::Config;
 use cartwheel::membership::Bootstrap;
-use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
+use cartwheel::message::hello::{CLUSTER_VERSIONS, PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::register::Ports;
 use cartwheel::store::Identity;
@@ -221,7 +221,10 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         client_bytes: 256 << 20,
         host: Arc::new(NoFacts),
         fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
-        versions: VersionRange { max: PROTOCOL_VERSIONS.max - u16::from(is_old), ..PROTOCOL_VERSIONS },
+        versions: VersionRange {
+            max: if is_old { CLUSTER_VERSIONS.min } else { PROTOCOL_VERSIONS.max },
+            ..PROTOCOL_VERSIONS
+        },
     })
 }
 
