@@ -78,3 +78,19 @@ def test_lists_name_the_kind_and_hide_the_buckets_of_the_nodes(run, shop):
     ]
     assert "@tables" in run("bucket", "list", "--all") and "@tables" in run("bucket", "list", "-o", "json")
     assert "customer (string), order (number)" in run("bucket", "show", shop)
+
+
+def test_put_takes_back_what_get_and_export_print(cluster, run, client, shop):
+    key = {"customer": {"S": "eve"}, "order": {"N": "1"}}
+    item = {**key, "tags": {"SS": ["a"]}, "photo": {"B": b"\xff"}, "map": {"M": {"$set": {"NS": ["1"]}}}}
+    client.put_item(TableName=shop, Item=item)
+    exported = next(line for line in run("export", shop, "-").splitlines() if "eve" in line)
+    for printed in (run("get", shop, "eve/1"), exported, "\ufeff" + exported):
+        cluster.run("put", shop, "eve/1", stdin=printed)
+        assert client.get_item(TableName=shop, Key=key, ConsistentRead=True)["Item"] == item
+
+
+def test_the_name_of_an_attribute_does_not_command_the_terminal(run, client, shop):
+    specification = {"Enabled": True, "AttributeName": "ends\x1b[2J\nprotected true"}
+    client.update_time_to_live(TableName=shop, TimeToLiveSpecification=specification)
+    assert r"ends\x1b[2J\nprotected true" in run("bucket", "show", shop)

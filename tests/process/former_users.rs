@@ -12,6 +12,7 @@ use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Tls};
 
 use crate::backup::{keys, on, put_all, start};
+use crate::command::run;
 use crate::secure::{PASSWORD, Raw, Secure, eventually};
 use crate::tls_refusals::node;
 
@@ -134,4 +135,24 @@ async fn the_certificate_of_a_decommissioned_node_opens_no_link_until_the_node_j
         status.peers.iter().all(|peer| peer.links_up > 0).then_some(())
     };
     eventually(is_linked).await;
+}
+
+#[tokio::test]
+async fn the_certificate_of_a_deleted_user_does_not_log_in_a_namesake_but_a_new_one_does() {
+    let secure = Secure::start().await;
+    let add = async |certificate: &str| {
+        let (ca, out) = (secure.path("ca"), secure.path(certificate));
+        run(&["cert", "client", "ann", "--ca", ca.to_str().unwrap(), "--dir", out.to_str().unwrap()]).await.ok();
+        secure.admin.change_user("ann", UserEdit::Add { password: None, grants: Vec::new() }).await.unwrap();
+    };
+    let log_in = async |certificate: &str| {
+        secure.builder(1).tls(Tls::from_directory(secure.path(certificate)).unwrap()).build().await
+    };
+    add("first").await;
+    eventually(async || log_in("first").await.ok()).await;
+    secure.admin.change_user("ann", UserEdit::Delete).await.unwrap();
+    add("second").await;
+    eventually(async || log_in("second").await.ok()).await;
+    let refusal = log_in("first").await.unwrap_err().to_string();
+    assert!(refusal.contains("issue a new one"), "{refusal}");
 }
