@@ -48,6 +48,21 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="CartwheelNotScraped"}', value: 1 }]
 
+  - name: "lost slices are one critical alert for all nodes, until the loss is accepted"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_lost_slices{job="cartwheel",node="node-1"}', values: 0 256 256 0 }
+      - { series: 'cartwheel_lost_slices{job="cartwheel",node="node-2"}', values: 0 256 256 0 }
+      - { series: 'cartwheel_lost_slices{job="cartwheel-other",node="node-1"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *critical
+        eval_time: 1m
+        exp_samples: [{ labels: '{alertname="CartwheelLostMajority",job="cartwheel"}', value: 1 }]
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: []
+
   - name: "one pod of three is pending, and so is no target"
     interval: 1m
     input_series:

@@ -36,6 +36,14 @@ groups:
           summary: "{{ $value }} nodes of {{ $labels.job }} do not answer scrapes."
           runbook: docs/operating/MONITORING.md#cartwheelseveralnodesdown
 
+      # Only an operator ends this state, so there is nothing to wait for.
+      - alert: CartwheelLostMajority
+        expr: max by (job) (cartwheel_lost_slices) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} refuses the linearizable keys of {{ $value }} slices: most owners have lost their data."
+          runbook: docs/operating/MONITORING.md#cartwheellostmajority
+
       # Beside other clusters, only its past samples tell of a cluster that has lost all its targets.
       - alert: CartwheelNotScraped
         expr: |
