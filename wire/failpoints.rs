@@ -550,14 +550,14 @@ planted_bugs! {
     LockAsThePreparingAttempt,
     /// A Redis connection runs its plain commands before the transactions that have arrived earlier.
     OvertakeAPendingTransaction,
-/// The commands of a Redis pipeline on different keys run in parallel, also in a database with transactions.
-RunAPipelineInParallel,
-/// A bucket with sloppy quorums is truncated while members are cut off.
-TruncateWithAMajority,
-/// The registers of a slice are served again after a majority of its owners has lost its data.
-ServeLostSlices,
-/// A conditional write outside a linearizable bucket asks for no promises.
-WriteWithoutPromises,
+    /// The commands of a Redis pipeline on different keys run in parallel, also in a database with transactions.
+    RunAPipelineInParallel,
+    /// A bucket with sloppy quorums is truncated while members are cut off.
+    TruncateWithAMajority,
+    /// The registers of a slice are served again after a majority of its owners has lost its data.
+    ServeLostSlices,
+    /// A conditional write outside a linearizable bucket asks for no promises.
+    WriteWithoutPromises,
     /// A replica removes the entry of a local index with the record that needs it.
     RemoveALocalEntryAtOnce,
     /// A node purges the removal of an entry although the get of its item has failed.

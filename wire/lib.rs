@@ -2,7 +2,7 @@
 //!
 //! The core crate re-exports each module under the same name. `docs/using/PROTOCOL.md` describes the wire format.
 //!
-//! Applications use `cartwheel-client`. Only the items that the client re-exports are stable within 1.x.
+//! Applications use `cartwheel-client`. Only the items that the client re-exports are stable within a major release.
 
 pub mod bucket;
 pub mod counters;

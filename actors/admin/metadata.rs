@@ -196,14 +196,14 @@ impl MetadataAdmin {
         let deadlines = self.deadlines(wait);
         self.refresh("changes of buckets").await?;
         let before = self.layouts.ring.current();
-        let needs_every_member = before.needs_every_member(&request);
+        let needs_every_member = before.needs_every_member(&request, before.has_applied(command.request));
         let BucketChange { name, id, change, .. } = request;
         if needs_every_member
             && !before.has_applied(command.request)
             && let Err(silent) = self.push_to(&before, self.members(), deadlines.halved(self.layouts.clock.now())).await
         {
             let cause = format!(
-                "{silent} may be cut off, and would lose the puts that follow: nothing was changed. Start every member, or pass --force"
+                "{silent} may be cut off, and would lose the puts that follow: nothing was changed. Start every member, or run `cartwheel bucket truncate` or `delete` with --force"
             );
             return Err(RequestError::LayoutRefused { cause });
         }

@@ -141,7 +141,7 @@ impl StatusAdmin {
             lagging_indexes: tables.lagging,
             lagging_histories: tables.lagging_histories,
             transactions: *self.transactions.lock(),
-            redis: self.redis.lock().status(self.shards.clock.now()),
+            redis: self.redis.lock().status(self.shards.clock.now(), &self.shards.ring.read()),
         }
     }
 

@@ -97,7 +97,12 @@ impl Fences<'_> {
             return Ok(fences);
         }
         let mut slices = BTreeSet::from_iter(fences.iter().map(|fenced| fenced.slice));
-        slices.retain(|slice| ring.loses_majority(*slice, |owner| lost.contains(&owner)));
+        // The operator has accepted the loss of force-removed owners, but not together with a lost disk.
+        let is_removed = |owner| members.list().is_lost(owner);
+        slices.retain(|slice| {
+            ring.loses_majority(*slice, |owner| lost.contains(&owner) || is_removed(owner))
+                && !ring.loses_majority(*slice, is_removed)
+        });
         if !slices.is_empty() {
             let lost = Vec::from_iter(lost.iter().map(NodeId::to_string)).join(", ");
             tracing::error!(%lost, "a majority of the owners has lost its data: linearizable buckets may lack writes");

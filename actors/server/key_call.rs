@@ -276,8 +276,7 @@ impl<'a> KeyCall<'a> {
             stall_for_takeover(self.gateway.node()).await;
         }
         // The stamp must not be older than a bucket that the node has just learned of.
-        let is_linearizable = self.bucket().await?.is_linearizable();
-        let has_key_and_condition = self.idempotency_key.is_some() && request.condition().is_some();
+        self.bucket().await?;
         // The bucket was just created or truncated. A remote client may have retried the write through another node
         // meanwhile, so only that client may have it stamped again.
         let may_stamp_again = self.time.is_none() && self.has_left.is_none();
@@ -301,10 +300,6 @@ impl<'a> KeyCall<'a> {
                     }
                     request.issue(Issued { stamp, is_final: true }, Some(context));
                     Ok(self.send(request.clone(), true).await.map_err(KeyError::InDoubt))
-                }
-                // Only the caller knows whether this is a retry. For a first attempt, the false condition is the whole answer.
-                Err(RequestError::RetryTooLate) if has_key_and_condition && !is_linearizable => {
-                    Err(RequestError::condition_failed(request.condition() == Some(&Condition::Absent)))
                 }
                 outcome => outcome.map(Ok),
             }

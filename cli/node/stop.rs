@@ -71,7 +71,9 @@ impl Stopping {
                 _ = self.interrupt.recv() => return StopReason::Asked("SIGINT"),
                 _ = self.terminate.recv() => return StopReason::Asked("SIGTERM"),
                 // Log rotation and a closed terminal send this signal, and neither means a stop.
-                Some(()) = self.hangup.recv() => tracing::info!("the node got SIGHUP, and keeps running: SIGTERM stops it"),
+                Some(()) = self.hangup.recv() => {
+                    tracing::info!("the node got SIGHUP, and keeps running: SIGTERM stops it");
+                }
             }
         }
     }

@@ -62,9 +62,8 @@ impl Put {
     /// Writes only if the key has no value; otherwise the put fails with
     /// [`ConditionFailed`](crate::RequestError::ConditionFailed).
     ///
-    /// A conditional write uses strict quorums, and one owner of the key decides it. In a healthy cluster exactly one
-    /// of many racing puts wins. Across a network partition, or when the deciding owner changes, two puts may win and
-    /// become siblings. In a linearizable bucket at most one put wins, whatever fails.
+    /// A conditional write needs a majority of the owners, and at most one of many racing puts wins. A racer whose outcome
+    /// is unknown may become a sibling of the winner.
     pub fn if_absent(mut self) -> Self {
         self.condition = Some(Condition::Absent);
         self

@@ -98,12 +98,12 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
         };
         tokio::select! {
                     biased;
-                    _ = connection.as_mut() => {}
-        () = timed_out(&shared, state) => return None,
-        () = closing => {
-            connection.as_mut().graceful_shutdown();
-            return connection.await.ok();
-        }
+            _ = connection.as_mut() => {}
+            () = timed_out(&shared, state) => return None,
+            () = closing => {
+                connection.as_mut().graceful_shutdown();
+                return connection.await.ok();
+            }
         }
         drop(connection);
         // Closing a socket with unread bytes resets it, and a client that is still sending would never read the response.

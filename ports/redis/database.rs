@@ -139,7 +139,7 @@ impl<'a> Database<'a> {
         if let Some(number) = self.bucket.redis_database {
             let limit = self.environment().collection_len_max();
             self.gateway.redis_notices().lock().note_collection(
-                number,
+                (number, self.bucket.id),
                 key,
                 cartwheel_redis::printable(key),
                 len,

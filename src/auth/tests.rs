@@ -125,8 +125,8 @@ fn neither_a_namesake_nor_a_user_without_a_role_sees_keys_in_the_slow_log_or_the
     let ring_of = |epoch: &Epoch, id| {
         let bucket = Bucket { id: crate::key::BucketId(id), ..crate::cluster::default_database(0) };
         let mut state = crate::layout::Layout::first(epoch.members.to_vec(), 0).state().clone();
-        state.epoch = epoch.revised(|metadata| metadata.buckets = vec![bucket].into());
-        crate::ring::Ring::new(std::sync::Arc::new(crate::layout::Layout::new(state)), [])
+        state.epoch = epoch.revised(|metadata| metadata.buckets = vec![bucket.clone()].into());
+        crate::ring::Ring::new(std::sync::Arc::new(crate::layout::Layout::new(state)), [bucket])
     };
     let before = changed(&first(), "ada", add(None, "redis", Role::Read)).unwrap();
     let after =

@@ -192,11 +192,16 @@ impl Ring {
     }
 
     /// Whether every member must hear of a change before it is reported: a member that is cut off would keep acknowledging
-    /// puts into the old bucket, with itself and the fallbacks beside it as the quorum.
-    pub fn needs_every_member(&self, BucketChange { name, change, force, .. }: &BucketChange) -> bool {
+    /// puts into the old bucket, with itself and the fallbacks beside it as the quorum. The retry of a deletion
+    /// that `is_applied` no longer finds the kind of its bucket, and waits for every member too.
+    pub fn needs_every_member(
+        &self,
+        BucketChange { name, change, force, .. }: &BucketChange,
+        is_applied: bool,
+    ) -> bool {
         matches!(change, BucketEdit::Truncate | BucketEdit::Delete)
             && !force
-            && self.bucket(name).is_ok_and(|bucket| !bucket.is_linearizable())
+            && self.bucket(name).map_or(is_applied, |bucket| !bucket.is_linearizable())
             && !failpoints::is_planted(PlantedBug::TruncateWithAMajority)
     }
 

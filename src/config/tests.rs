@@ -142,8 +142,8 @@ fn the_error_of_a_bad_value_names_its_key_and_rule() {
         ),
         (
             "coordination.request_timeout_ms",
-            Value::from("5s"),
-            "coordination.request_timeout_ms = \"5s\" is refused: it must be a whole number from 1 to 60000",
+            Value::from("soon"),
+            "coordination.request_timeout_ms = \"soon\" is refused: it must be a whole number from 1 to 60000",
         ),
         ("storage.kind", "sqlite".into(), "storage.kind = \"sqlite\" is refused: it must be one of rocksdb, memory"),
         ("listen.insecure", "yes".into(), "listen.insecure = \"yes\" is refused: it must be true or false"),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::read_first::NextStep;
 use super::step::{Effect, Step};
 use crate::message::client::{ClientReply, RequestError};
-use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest, AttemptOfWrite, KeyPromise};
+use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest, AttemptOfWrite, KeyPromise, KeyRelease};
 use crate::quorum::{Places, QuorumState, Tracker};
 use crate::register::Stage;
 use crate::replica::{Action, ClientWrite, Promised, ReplicaReply};
@@ -28,7 +28,10 @@ const DOUBLINGS_MAX: u32 = 6;
 #[derive(Debug)]
 pub(super) struct Conditional {
     write: Box<ClientWrite>,
-    /// Whether the client has sent an earlier attempt, whose outcome it does not know.
+    /// When the client has begun the write, if it may have sent the write before.
+    retried_since: Option<WallTime>,
+    /// Whether an owner has said that an earlier attempt may have written. A client with a request id of its own marks even
+    /// its first attempt as a retry, so its mark alone would turn every false condition into an unknown outcome.
     is_retry: bool,
     /// The error of two clocks that are each within `lww.max_offset_ms`.
     clock_error: Duration,
@@ -49,13 +52,15 @@ pub(super) struct Attempt {
     pub(super) granted: Places,
     /// Those of `granted` that have stored the write.
     pub(super) stored: Places,
+    may_have_written: bool,
 }
 
 impl Conditional {
-    pub(super) fn new(write: Box<ClientWrite>, is_retry: bool, offset_max: Duration) -> Self {
+    pub(super) fn new(write: Box<ClientWrite>, repeated: bool, offset_max: Duration) -> Self {
         Self {
+            retried_since: write.issued.filter(|_| repeated).map(|issued| issued.stamp.time()),
             write,
-            is_retry,
+            is_retry: false,
             clock_error: 2 * offset_max,
             floor: Stamp::ZERO,
             attempts: 0,
@@ -99,6 +104,12 @@ impl Conditional {
 impl Attempt {
     /// Takes the outcome of the read or the write, and plans the release of the promises.
     pub(super) fn end<C>(mut self: Box<Self>, outcome: Result<ClientReply, RequestError>, step: &mut Step<'_, C>) {
+        self.may_have_written = match &outcome {
+            // The replica has refused this attempt.
+            Err(RequestError::Outranked { .. } | RequestError::RetryTooLate) => false,
+            Err(error) => error.kind() == crate::message::client::ErrorKind::OutcomeUnknown,
+            Ok(_) => true,
+        };
         let then = match outcome {
             Ok(reply) => Then::Confirm(Box::new(reply)),
             Err(RequestError::Outranked { time_ms, .. }) => {
@@ -132,9 +143,10 @@ struct Poll {
 }
 
 impl Poll {
-    /// Sends a request to `asked`, of which only `counted` count. Returns the poll, and the owners that it has reached.
+    /// Sends a request to `asked`, of which only `counted` count. `request` is told whether the owner is this node.
+    /// Returns the poll, and the owners that it has reached.
     fn start<C>(
-        request: &AcceptorRequest,
+        request: impl Fn(bool) -> AcceptorRequest,
         (asked, counted): (Places, Places),
         step: &mut Step<'_, C>,
     ) -> (Self, Places) {
@@ -142,7 +154,7 @@ impl Poll {
         let mut poll = Self { tracker, agreed: Places::default(), has_local_refusal: false };
         let mut reached = Places::default();
         for place in step.common.replica_set.owners().iter() {
-            let is_sent = asked.contains(place) && send(place, request.clone(), step);
+            let is_sent = asked.contains(place) && send(place, request(step.is_local(place)), step);
             if is_sent {
                 reached.insert(place);
             }
@@ -154,7 +166,7 @@ impl Poll {
     }
 
     fn count<C>(&mut self, place: usize, reply: &ReplicaReply, step: &mut Step<'_, C>) {
-        if matches!(reply, ReplicaReply::Acceptor(AcceptorReply::KeyPromised)) {
+        if matches!(reply, ReplicaReply::Acceptor(AcceptorReply::KeyPromised | AcceptorReply::KeyPromisedAgain)) {
             self.agreed.insert(place);
             step.common.replica_set.acknowledge(place, &mut self.tracker);
         } else {
@@ -213,7 +225,7 @@ pub(super) struct Promising {
 impl Promising {
     pub(super) fn start<C>(conditional: Conditional, step: &mut Step<'_, C>) -> Self {
         let (id, none) = (AttemptOfWrite { node: step.node, operation: step.id }, Places::default());
-        let attempt = Attempt { conditional, id, asked: none, granted: none, stored: none };
+        let attempt = Attempt { conditional, id, asked: none, granted: none, stored: none, may_have_written: false };
         let mut promising = Self { attempt: Some(Box::new(attempt)), poll: None, is_overdue_at: step.now };
         promising.on_time(step);
         promising
@@ -233,11 +245,26 @@ impl Promising {
         }
         self.is_overdue_at = step.now.after(step.options.silent_after);
         let stamp = attempt.conditional.stamp(step);
-        let error_ms = attempt.conditional.clock_error.as_millis() as u64;
-        let stamps_up_to = WallTime(attempt.conditional.time(step).0 + error_ms);
-        let request = AcceptorRequest::PromiseKey(Box::new(KeyPromise { attempt: attempt.id, stamp, stamps_up_to }));
+        let Conditional { write, clock_error, retried_since, .. } = &attempt.conditional;
+        let promise = KeyPromise {
+            attempt: attempt.id,
+            stamp,
+            time: attempt.conditional.time(step),
+            clock_error_ms: clock_error.as_millis() as u32,
+            request: write.request,
+            retried_since: *retried_since,
+            // If too few owners have space, the local replica refuses the write with that cause.
+            needs_space: write.value.is_some()
+                && write.terms.as_ref().is_some_and(|terms| terms.out_of_space.is_none()),
+        };
+        let request = |is_local: bool| {
+            AcceptorRequest::PromiseKey(Box::new(KeyPromise {
+                needs_space: promise.needs_space && !is_local,
+                ..promise
+            }))
+        };
         let owners = step.common.replica_set.owners();
-        let (poll, asked) = Poll::start(&request, (owners, owners), step);
+        let (poll, asked) = Poll::start(request, (owners, owners), step);
         (self.poll, attempt.asked) = (Some(poll), asked);
         self.settle(step);
     }
@@ -249,6 +276,7 @@ impl Promising {
             if let ReplicaReply::Acceptor(AcceptorReply::KeyRefused(floor)) = reply {
                 attempt.conditional.floor = attempt.conditional.floor.max(*floor);
             }
+            attempt.conditional.is_retry |= matches!(reply, ReplicaReply::Acceptor(AcceptorReply::KeyPromisedAgain));
             poll.count(place, reply, step);
             self.settle(step);
         }
@@ -298,10 +326,14 @@ pub(super) struct Releasing {
 
 impl Releasing {
     pub(super) fn start<C>(attempt: Attempt, then: Then, step: &mut Step<'_, C>) -> Self {
-        let Attempt { mut conditional, id, asked, stored, .. } = attempt;
+        let Attempt { mut conditional, id, asked, stored, may_have_written, .. } = attempt;
         // An owner that has turned silent must still be told, or its promise would keep other nodes out.
         step.common.needs_silent = true;
-        let (poll, _) = Poll::start(&AcceptorRequest::ReleaseKey(Box::new(id)), (asked, stored), step);
+        let (poll, _) = Poll::start(
+            |_| AcceptorRequest::ReleaseKey(Box::new(KeyRelease { attempt: id, may_have_written })),
+            (asked, stored),
+            step,
+        );
         let mut releasing = Self { poll, counted: stored, reply: None };
         releasing.poll.has_local_refusal = step.local_place().is_some_and(|local| !stored.contains(local));
         match then {

@@ -17,6 +17,8 @@ pub(super) struct Forwarding {
     is_write: bool,
     /// Whether the first owner that is up must get the request, because that owner decides its condition.
     is_conditional: bool,
+    /// Whether promises make it safe for a second owner to decide conditions.
+    takes_promises: bool,
     /// Whether the client may have sent the request before, to any node.
     repeated: bool,
     tried: Places,
@@ -38,11 +40,16 @@ pub(super) struct Forwarding {
 }
 
 impl Forwarding {
-    pub(super) fn start<C>(key_request: &KeyRequest, repeated: bool, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(
+        key_request: &KeyRequest,
+        (repeated, takes_promises): (bool, bool),
+        step: &mut Step<'_, C>,
+    ) -> Self {
         let mut forward = Self {
             request: key_request.encoded(),
             is_write: key_request.is_write(),
             is_conditional: key_request.condition().is_some(),
+            takes_promises,
             repeated,
             tried: Places::default(),
             in_flight: Places::default(),
@@ -94,7 +101,7 @@ impl Forwarding {
                 | RequestError::DiskFull { .. }
                 | RequestError::OwnersDown { .. }
                 | RequestError::NoOwnerReplied { .. }),
-            ) if !self.is_conditional => {
+            ) if !self.is_conditional || self.takes_promises => {
                 self.refusal = Some(error);
                 self.try_next(step);
             }

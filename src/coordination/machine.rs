@@ -469,7 +469,7 @@ impl<C> Coordinator<C> {
                 State::Promising(Box::new(Promising::start(Conditional::new(put, repeated, offset_max), step)))
             }
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
-            Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),
+            Work::Forward => State::Forward(Forwarding::start(&key_request, (repeated, takes_promises), step)),
         });
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::key::BucketId;
 use crate::message::client::{LargeCollection, RedisStatus};
+use crate::ring::Ring;
 use crate::time::Moment;
 
 /// How long the status names a command.
@@ -20,7 +22,7 @@ pub struct RedisNotices {
     /// The commands that have run key by key, since they were too large for a transaction.
     pub non_atomic: CommandCounts,
     /// The collections near their limit, by database and key.
-    collections: BTreeMap<(u8, Bytes), LargeCollection>,
+    collections: BTreeMap<(u8, Bytes), (LargeCollection, BucketId)>,
 }
 
 /// How often something has happened to each command, and when last.
@@ -48,11 +50,18 @@ impl CommandCounts {
 
 impl RedisNotices {
     /// Notes a collection of `bytes` that is near its `limit`. `name` is the printable form of its key.
-    pub fn note_collection(&mut self, database: u8, key: &[u8], name: String, bytes: usize, limit: usize) {
+    pub fn note_collection(
+        &mut self,
+        (database, bucket): (u8, BucketId),
+        key: &[u8],
+        name: String,
+        bytes: usize,
+        limit: usize,
+    ) {
         let collection = LargeCollection { database, key: name, bytes: bytes as u64, limit: limit as u64 };
-        self.collections.insert((database, Bytes::copy_from_slice(key)), collection);
+        self.collections.insert((database, Bytes::copy_from_slice(key)), (collection, bucket));
         if self.collections.len() > COLLECTIONS_MAX
-            && let Some((smallest, _)) = self.collections.iter().min_by_key(|(_, collection)| collection.bytes)
+            && let Some((smallest, _)) = self.collections.iter().min_by_key(|(_, (collection, _))| collection.bytes)
         {
             self.collections.remove(&smallest.clone());
         }
@@ -67,11 +76,16 @@ impl RedisNotices {
         self.collections.keys().cloned().collect()
     }
 
-    pub fn status(&self, now: Moment) -> RedisStatus {
+    pub fn status(&self, now: Moment, ring: &Ring) -> RedisStatus {
+        // The database may have another bucket by now, whose readers must not see the keys of the former one.
+        let current = self
+            .collections
+            .values()
+            .filter(|(own, id)| ring.bucket_of(*id).is_some_and(|bucket| bucket.redis_database == Some(own.database)));
         RedisStatus {
             refused_commands: self.refused.recent(now),
             non_atomic_commands: self.non_atomic.recent(now),
-            large_collections: self.collections.values().cloned().collect(),
+            large_collections: current.map(|(collection, _)| collection.clone()).collect(),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::register::{Ballot, RecoveryState, Round, Stage};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
 use crate::time::WallTime;
+use crate::version::RequestId;
 use crate::version::{Origin, Stamp};
 
 /// Requests to the acceptors of a node.
@@ -56,7 +57,7 @@ pub enum AcceptorRequest {
     /// Asks for the promise of a key outside linearizable buckets, for an attempt of a conditional write.
     PromiseKey(Box<KeyPromise>),
     /// Ends the promise of this attempt. The reply says whether the promise was still open.
-    ReleaseKey(Box<AttemptOfWrite>),
+    ReleaseKey(Box<KeyRelease>),
 }
 
 /// One attempt of a conditional write: its coordinator, and the operation that has asked for its promises.
@@ -72,8 +73,21 @@ pub struct KeyPromise {
     pub attempt: AttemptOfWrite,
     /// The stamp of the write in a last-writer-wins bucket, and otherwise zero.
     pub stamp: Stamp,
-    /// The latest stamp that any coordinator can be using at this moment: the cluster time plus the error of two clocks.
-    pub stamps_up_to: WallTime,
+    /// The cluster time, and the most milliseconds by which the clock of another coordinator may differ from it.
+    pub time: WallTime,
+    pub clock_error_ms: u32,
+    pub request: RequestId,
+    /// When the client has begun the write, if it may have sent the write before.
+    pub retried_since: Option<WallTime>,
+    /// Whether an owner with an exhausted disk should refuse, since it could not store the write.
+    pub needs_space: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRelease {
+    pub attempt: AttemptOfWrite,
+    /// False if the attempt has certainly written nothing.
+    pub may_have_written: bool,
 }
 
 /// The record of an item, and the outcomes that its batch has evicted from that record.
@@ -130,6 +144,8 @@ pub enum AcceptorReply {
     Failed(ReplicaError),
     /// The key is promised to the attempt; after a release, it was until then.
     KeyPromised,
+    /// Like `KeyPromised`, but an earlier attempt of the same write may have written.
+    KeyPromisedAgain,
     /// The key is not promised to the attempt. A later attempt needs a stamp above this one.
     KeyRefused(Stamp),
 }

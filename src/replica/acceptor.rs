@@ -79,11 +79,18 @@ impl<A: Clone> Replica<A> {
     /// The reply to a request for the promise of a key, which needs no record; `None` for any other command.
     pub(super) fn serve_key_promise(&mut self, command: &Command<A>) -> Option<AcceptorReply> {
         match &command.action {
+            Action::Acceptor(_, AcceptorRequest::PromiseKey(request))
+                if request.needs_space
+                    && crate::store::DiskUsage::reaches(self.policy.disk, crate::store::DiskPressure::Exhausted)
+                        .is_some() =>
+            {
+                Some(AcceptorReply::KeyRefused(crate::version::Stamp::ZERO))
+            }
             Action::Acceptor(_, AcceptorRequest::PromiseKey(request)) => {
                 Some(self.key_promises().promise(&command.key, **request))
             }
-            Action::Acceptor(_, AcceptorRequest::ReleaseKey(attempt)) => {
-                Some(self.key_promises().release(&command.key, **attempt))
+            Action::Acceptor(_, AcceptorRequest::ReleaseKey(release)) => {
+                Some(self.key_promises().release(&command.key, **release))
             }
             _ => None,
         }

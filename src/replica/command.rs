@@ -236,7 +236,7 @@ pub struct Terms {
 #[derive(Clone, Copy, Debug)]
 pub struct Promised {
     pub attempt: AttemptOfWrite,
-    /// Whether an earlier attempt has an unknown outcome.
+    /// Whether an owner has said that an earlier attempt may have written.
     pub is_retry: bool,
 }
 

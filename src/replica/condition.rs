@@ -36,9 +36,13 @@ pub(super) fn check_promised(
         let message = "an earlier attempt was applied, but another write may have won: read the key".to_owned();
         return Err(RequestError::Other { kind: ErrorKind::OutcomeUnknown, message });
     }
+    let may_have_written = terms.promised.is_some_and(|promised| promised.is_retry);
+    let is_deleted = rule == ConflictRule::Lww && *condition == Condition::Absent && !record.versions().is_empty();
     match check_condition(condition, write, terms, &record) {
         // The earlier attempt may be at an owner that the read has missed, or may have been replaced.
-        Err(_) if terms.promised.is_some_and(|promised| promised.is_retry) => Err(RequestError::RetryTooLate),
+        Err(_) if may_have_written => Err(RequestError::RetryTooLate),
+        // The deleted value may be that of the earlier attempt, and must not come back.
+        Ok(()) if may_have_written && is_deleted => Err(RequestError::RetryTooLate),
         // The write would lose to the tombstone or the value that it follows. Its coordinator promises a later stamp.
         Ok(()) if rule == ConflictRule::Lww && stamp_of(write, Stamp::ZERO) <= record.stamp() => {
             Err(RequestError::Outranked { context: Bytes::new(), time_ms: record.stamp().time().0 })

@@ -6,16 +6,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::message::register::{AcceptorReply, AttemptOfWrite, KeyPromise};
+use crate::message::register::{AcceptorReply, AttemptOfWrite, KeyPromise, KeyRelease};
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
-use crate::version::Stamp;
+use crate::version::{RequestId, Stamp};
 
 /// How long a promise keeps other nodes out. Its coordinator may have died.
 const TERM: Duration = Duration::from_secs(1);
 
 /// The most keys that a shard tracks. A key beyond them loses its promises, and its floor becomes that of the shard.
 const KEYS_MAX: usize = 8192;
+
+/// The most ended attempts that a key remembers, for their retries.
+const WRITTEN_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 struct Key {
@@ -25,10 +28,16 @@ struct Key {
     is_contended: bool,
     /// The greatest stamp of the promises that have ended. Their writes may still arrive, and must lose to later ones.
     floor: Stamp,
+    /// The last ended attempts that may have written, each with the time of its promise.
+    written: VecDeque<(RequestId, WallTime)>,
+    /// The latest time of an attempt that `written` has had no room for.
+    forgotten: WallTime,
 }
 
 #[derive(Debug)]
 struct Open {
+    request: RequestId,
+    time: WallTime,
     attempt: AttemptOfWrite,
     stamp: Stamp,
     granted: Moment,
@@ -36,10 +45,16 @@ struct Open {
 
 impl Key {
     /// Ends some promises, and returns whether there were any.
-    fn end(&mut self, ends: impl Fn(&Open) -> bool) -> bool {
+    fn end(&mut self, may_have_written: bool, ends: impl Fn(&Open) -> bool) -> bool {
         let before = self.open.len();
         for ended in self.open.extract_if(.., |open| ends(open)) {
             self.floor = self.floor.max(ended.stamp);
+            if may_have_written {
+                self.written.push_back((ended.request, ended.time));
+            }
+        }
+        for (_, time) in self.written.drain(..self.written.len().saturating_sub(WRITTEN_MAX)) {
+            self.forgotten = self.forgotten.max(time);
         }
         self.is_contended &= !self.open.is_empty();
         self.open.len() < before
@@ -54,7 +69,9 @@ pub struct KeyPromises {
     order: VecDeque<StoredKey>,
     /// Above the floors of the keys that are no longer tracked, and the stamps that were promised before the start.
     floor: Stamp,
-    has_floor_of_start: bool,
+    /// The latest time of an attempt of the keys that are no longer tracked, or of the start.
+    forgotten: WallTime,
+    has_time_of_start: bool,
     started: Moment,
     now: Moment,
 }
@@ -69,37 +86,48 @@ impl KeyPromises {
         self.now = now;
     }
 
-    pub(super) fn promise(
-        &mut self,
-        key: &StoredKey,
-        KeyPromise { attempt, stamp, stamps_up_to }: KeyPromise,
-    ) -> AcceptorReply {
+    pub(super) fn promise(&mut self, key: &StoredKey, promise: KeyPromise) -> AcceptorReply {
+        let KeyPromise { attempt, stamp, time, request, .. } = promise;
         let now = self.now;
-        if stamp > Stamp::ZERO && !self.has_floor_of_start {
-            let at_start = stamps_up_to.0.saturating_sub(now.since(self.started).as_millis() as u64);
-            self.floor = self.floor.max(Stamp::next(WallTime(at_start), Stamp::ZERO));
-            self.has_floor_of_start = true;
+        // A coordinator of another kind of bucket may not have measured the clocks yet.
+        if stamp > Stamp::ZERO && !self.has_time_of_start {
+            let latest = self.start_by(time).0 + u64::from(promise.clock_error_ms);
+            self.floor = self.floor.max(Stamp::next(WallTime(latest), Stamp::ZERO));
+            self.has_time_of_start = true;
         }
         if !self.keys.contains_key(key) {
             self.make_room();
             self.order.push_back(key.clone());
         }
+        let forgotten = self.forgotten.max(self.start_by(time));
         let own = self.keys.entry(key.clone()).or_default();
         let is_of_another = |open: &Open| open.attempt.node != attempt.node;
         own.is_contended |= own.open.iter().any(is_of_another);
         if own.is_contended {
-            own.end(|open| now.since(open.granted) >= TERM);
+            own.end(true, |open| now.since(open.granted) >= TERM);
         }
         let floor = own.floor.max(self.floor);
         if own.is_contended || stamp > Stamp::ZERO && stamp <= floor {
             return AcceptorReply::KeyRefused(floor);
         }
-        own.open.push(Open { attempt, stamp, granted: now });
-        AcceptorReply::KeyPromised
+        let is_known =
+            own.open.iter().any(|open| open.request == request) || own.written.iter().any(|(id, _)| *id == request);
+        let may_be_forgotten = promise.retried_since.is_some_and(|since| since <= forgotten.max(own.forgotten));
+        own.open.push(Open { request, time, attempt, stamp, granted: now });
+        if is_known || may_be_forgotten { AcceptorReply::KeyPromisedAgain } else { AcceptorReply::KeyPromised }
     }
 
-    pub(super) fn release(&mut self, key: &StoredKey, attempt: AttemptOfWrite) -> AcceptorReply {
-        if self.keys.get_mut(key).is_some_and(|own| own.end(|open| open.attempt == attempt)) {
+    /// The time of the replica's start, by the clock of a coordinator that now reads `time`.
+    fn start_by(&self, time: WallTime) -> WallTime {
+        WallTime(time.0.saturating_sub(self.now.since(self.started).as_millis() as u64))
+    }
+
+    pub(super) fn release(
+        &mut self,
+        key: &StoredKey,
+        KeyRelease { attempt, may_have_written }: KeyRelease,
+    ) -> AcceptorReply {
+        if self.keys.get_mut(key).is_some_and(|own| own.end(may_have_written, |open| open.attempt == attempt)) {
             AcceptorReply::KeyPromised
         } else {
             AcceptorReply::KeyRefused(Stamp::ZERO)
@@ -113,7 +141,7 @@ impl KeyPromises {
     /// Ends all promises, since the store has lost a record by which it would order their writes.
     pub(super) fn end_all(&mut self) {
         for own in self.keys.values_mut() {
-            own.end(|_| true);
+            own.end(true, |_| true);
         }
     }
 
@@ -128,8 +156,10 @@ impl KeyPromises {
                 self.keys.insert(key, own);
                 return;
             }
-            own.end(|_| true);
+            own.end(true, |_| true);
             self.floor = self.floor.max(own.floor);
+            self.forgotten =
+                own.written.iter().map(|(_, time)| *time).fold(self.forgotten.max(own.forgotten), WallTime::max);
         }
     }
 }
@@ -160,8 +190,44 @@ mod tests {
     }
 
     fn ask(promises: &mut KeyPromises, number: usize, attempt: AttemptOfWrite, time_ms: u64) -> bool {
-        let request = KeyPromise { attempt, stamp: stamp(time_ms), stamps_up_to: WallTime(100) };
-        promises.promise(&key(number), request) == AcceptorReply::KeyPromised
+        promises.promise(&key(number), KeyPromise { stamp: stamp(time_ms), ..request(attempt) })
+            == AcceptorReply::KeyPromised
+    }
+
+    fn request(attempt: AttemptOfWrite) -> KeyPromise {
+        let request = RequestId::new(u128::from(attempt.node.0) << 32 | u128::from(attempt.operation.slot));
+        KeyPromise {
+            attempt,
+            stamp: Stamp::ZERO,
+            time: WallTime(50),
+            clock_error_ms: 50,
+            request,
+            retried_since: None,
+            needs_space: false,
+        }
+    }
+
+    fn written(attempt: AttemptOfWrite) -> KeyRelease {
+        KeyRelease { attempt, may_have_written: true }
+    }
+
+    #[test]
+    fn a_retry_is_recognized_if_an_earlier_attempt_may_have_written_or_was_forgotten() {
+        let promises = &mut KeyPromises::default();
+        promises.set_time(Moment::default().after(Duration::from_millis(40)));
+        let mut is_retry = |slot, retried_since: Option<u64>, may_have_written| {
+            let (attempt, retried_since) = (attempt(1, slot), retried_since.map(WallTime));
+            let reply = promises.promise(&key(0), KeyPromise { retried_since, ..request(attempt) });
+            promises.release(&key(0), KeyRelease { attempt, may_have_written });
+            reply == AcceptorReply::KeyPromisedAgain
+        };
+        assert!(is_retry(0, Some(10), false), "it may have written before the start");
+        assert!(!is_retry(0, Some(11), true));
+        assert!(is_retry(0, None, false));
+        for slot in 1..=WRITTEN_MAX as u32 {
+            assert!(!is_retry(slot, None, true));
+        }
+        assert!(is_retry(0, Some(11), false) && !is_retry(99, Some(51), false));
     }
 
     #[test]
@@ -170,10 +236,10 @@ mod tests {
         assert!(ask(promises, 0, attempt(1, 1), 0) && ask(promises, 0, attempt(1, 2), 0));
         assert!(!ask(promises, 0, attempt(2, 1), 0));
         assert!(!ask(promises, 0, attempt(1, 3), 0), "the holder must let the key become free");
-        assert_eq!(promises.release(&key(0), attempt(1, 1)), AcceptorReply::KeyPromised);
+        assert_eq!(promises.release(&key(0), written(attempt(1, 1))), AcceptorReply::KeyPromised);
         promises.set_time(Moment::default().after(TERM));
         assert!(ask(promises, 0, attempt(2, 2), 0));
-        assert_ne!(promises.release(&key(0), attempt(1, 2)), AcceptorReply::KeyPromised);
+        assert_ne!(promises.release(&key(0), written(attempt(1, 2))), AcceptorReply::KeyPromised);
     }
 
     #[test]
@@ -181,11 +247,11 @@ mod tests {
         let promises = &mut KeyPromises::default();
         assert!(!ask(promises, 0, attempt(1, 1), 100), "it may have been promised before the start");
         assert!(ask(promises, 0, attempt(1, 2), 200));
-        promises.release(&key(0), attempt(1, 2));
+        promises.release(&key(0), written(attempt(1, 2)));
         assert!(!ask(promises, 0, attempt(2, 1), 200));
         for number in 1..=KEYS_MAX {
             assert!(ask(promises, number, attempt(1, 3), 0));
-            promises.release(&key(number), attempt(1, 3));
+            promises.release(&key(number), written(attempt(1, 3)));
         }
         assert_eq!(promises.keys.len(), KEYS_MAX);
         assert!(!ask(promises, 0, attempt(2, 2), 200) && ask(promises, 0, attempt(2, 3), 201));

@@ -59,7 +59,10 @@ async fn an_export_and_an_import_keep_the_expiry_of_every_type() {
     let (client, endpoint) = (cluster.client_of(1).await, cluster.endpoint(1));
     create(&endpoint, "", "10m").await;
     write_all(&client).await;
-    let path = |kind: &str, shape: &str| place.path().join(format!("{kind}.{shape}")).display().to_string();
+    let path = |kind: &str, shape: &str| {
+        let name = if shape == "tree" { kind.to_owned() } else { format!("{kind}.{shape}") };
+        place.path().join(name).display().to_string()
+    };
     for (kind, shape) in TYPES.into_iter().flat_map(|kind| [(kind, "jsonl"), (kind, "tree")]) {
         on(&endpoint, &["export", kind, &path(kind, shape)]).await;
     }

@@ -60,7 +60,7 @@ async fn no_file_has_a_deleted_or_replaced_value_after_an_erasure_which_waits_fo
     }
     default.put("replaced", "new").context(default.get("replaced").await.unwrap().context).await.unwrap();
     registers.delete("key").await.unwrap();
-    client.delete_bucket("dropped").await.unwrap();
+    client.force_delete_bucket("dropped").await.unwrap();
     let erased = [small, large, replaced, in_register, in_dropped];
     assert!(erased.iter().all(|value| !holders(&cluster, value).is_empty()), "the search must find a value");
 

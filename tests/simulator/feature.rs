@@ -316,11 +316,11 @@ impl Features {
         }
     }
 
-    /// Removes the features that lack another feature, or exclude another.
     pub(crate) fn destroys_records(&self) -> bool {
         self.0.iter().any(|feature| matches!(feature, Fault(kind) if kind.destroys()))
     }
 
+    /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
         self.prepare_snapshots();
         self.spare_a_single_node();

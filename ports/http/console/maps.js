@@ -8,6 +8,9 @@ const JSON_STRING = "text/plain; charset=utf-8; json=string";
 
 function setBody(name, { bytes, isHex, area }, contentType = JSON_STRING) {
   if (!bytes) throw new Error(BAD_HEX);
+  if (contentType === "application/json" && !isHex && area.value.startsWith('"')) {
+    return JSON.stringify({ set: { [name]: JSON.parse(area.value) } });
+  }
   // A value that was no string, such as the number 12345, must not become one.
   if (contentType !== JSON_STRING) isHex = true;
   return JSON.stringify({ set: { [name]: isHex ? { base64: toBase64(bytes) } : area.value } });

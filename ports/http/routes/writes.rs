@@ -189,7 +189,7 @@ pub const IF_MATCH: &str = "if-match";
 pub fn described(route: Route) -> Route {
     let route = route
         .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since. Or `*`: replace the values that the key has, and fail if it has none.")
-        .responds(412, "The condition does not hold. In a linearizable bucket, the ETag is the present version. In other buckets, two writes may win across a network partition.", None);
+        .responds(412, "The condition does not hold. In a linearizable bucket, the ETag is the present version.", None);
     if route.method == Method::PUT {
         route.header(IF_NONE_MATCH, "`*`: write only if the key has no value.")
     } else {

@@ -99,7 +99,11 @@ impl Session<'_> {
             }
             break;
         }
-        self.leftover.is_late |= self.output.errors > errors_before && self.deadline < Instant::now() + TIMEOUT / 2;
+        self.leftover.is_late |= self.output.errors > errors_before && self.has_little_time();
+    }
+
+    fn has_little_time(&self) -> bool {
+        self.deadline < Instant::now() + TIMEOUT / 2
     }
 
     async fn keeps_order(&self) -> bool {
@@ -125,7 +129,10 @@ impl Session<'_> {
                 self.fail_all(Arc::unwrap_or_clone(batch), failure);
             }
             // Perhaps only one of the commands is at fault.
-            Err(_) => self.run_next(Arc::unwrap_or_clone(batch).into_keys().into_iter().map(Run::ByKey).collect()),
+            Err(_) => {
+                self.leftover.is_late |= self.has_little_time();
+                self.run_next(Arc::unwrap_or_clone(batch).into_keys().into_iter().map(Run::ByKey).collect());
+            }
         }
     }
 

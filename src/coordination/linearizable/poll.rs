@@ -111,7 +111,10 @@ impl Poll {
             AcceptorReply::Failed(ReplicaError::Unreachable) => return self.interrupted.insert(place),
             AcceptorReply::Failed(ReplicaError::Overloaded | ReplicaError::Late { .. }) => self.has_busy_owner = true,
             AcceptorReply::Failed(error) if error == ReplicaError::bucket_closed() => self.closed.insert(place),
-            AcceptorReply::Failed(_) => {}
+            AcceptorReply::Failed(_)
+            | AcceptorReply::KeyPromised
+            | AcceptorReply::KeyPromisedAgain
+            | AcceptorReply::KeyRefused(_) => {}
             AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
             AcceptorReply::Granted(recovery_state, _) => self.agree(place, recovery_state),
             AcceptorReply::Holds { recovery_state, ballot, is_vote, record, time } => {

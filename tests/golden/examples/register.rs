@@ -51,6 +51,14 @@ pub fn examples() -> Vec<Example> {
             "every reply",
             AcceptorReplies { items: replies().map(|reply| (operation, reply)).into() },
         ),
+        request(
+            "the promise of a key",
+            AcceptorBatch { view: View::default(), sent: WallTime(1), items: key_requests().map(item).into() },
+        ),
+        reply::<AcceptorBatch>(
+            "the promise of a key",
+            AcceptorReplies { items: key_replies().map(|reply| (operation, reply)).into() },
+        ),
         request("of one item", DedupHistoryPull { slice: rounds[0].0, key_hash: [1, 2], head: vec![7; 33].into() }),
         reply::<DedupHistoryPull>(
             "one entry",
@@ -116,8 +124,32 @@ fn replies() -> [AcceptorReply; 5] {
     ]
 }
 
+fn key_requests() -> [AcceptorRequest; 2] {
+    use cartwheel::message::register::{AttemptOfWrite, KeyPromise, KeyRelease};
+    let operation = cartwheel::node::OperationId { shard: 1, start: 2, slot: 3, reuses: 4 };
+    let attempt = AttemptOfWrite { node: cartwheel::node::NodeId(2), operation };
+    let request = cartwheel::version::RequestId::new(7);
+    let promise = KeyPromise {
+        attempt,
+        stamp: Stamp(5),
+        time: WallTime(9),
+        clock_error_ms: 1000,
+        request,
+        retried_since: Some(WallTime(8)),
+        needs_space: true,
+    };
+    [
+        AcceptorRequest::PromiseKey(Box::new(promise)),
+        AcceptorRequest::ReleaseKey(Box::new(KeyRelease { attempt, may_have_written: true })),
+    ]
+}
+
+fn key_replies() -> [AcceptorReply; 3] {
+    [AcceptorReply::KeyPromised, AcceptorReply::KeyPromisedAgain, AcceptorReply::KeyRefused(Stamp(5))]
+}
+
 #[test]
 fn every_request_and_reply_of_an_acceptor_has_an_example() {
-    super::variants::assert_all_shown(&[&requests()[..], &[accept_with_outcomes()]].concat());
-    super::variants::assert_all_shown(&replies());
+    super::variants::assert_all_shown(&[&requests()[..], &[accept_with_outcomes()], &key_requests()].concat());
+    super::variants::assert_all_shown(&[&replies()[..], &key_replies()].concat());
 }

@@ -47,13 +47,13 @@ pub struct BucketChange {
     #[serde(default)]
     pub id: Option<BucketId>,
     pub change: BucketEdit,
-    /// Truncates or deletes the bucket although members are down. Such a member may still run, cut off from the others,
-    /// and the puts that it acknowledges until it hears of the change are lost.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
-    pub force: bool,
     /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
     #[serde(default)]
     pub request: u64,
+    /// Truncates or deletes the bucket although members are down. Such a member may still run, cut off from the others,
+    /// and the puts that it acknowledges until it hears of the change are lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Last, since arrays have no names.
+    pub force: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

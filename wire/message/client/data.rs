@@ -257,8 +257,7 @@ impl Expiry {
     }
 }
 
-/// The condition of a write. One owner decides for a key, so in a healthy cluster one of many racing writes wins. Across
-/// a network partition two writes may win, unless the bucket is linearizable.
+/// The condition of a write. A majority of the key's owners decides, so at most one of several racing writes wins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// The key has no value.

@@ -349,7 +349,7 @@ pub enum RequestError {
     #[error("the value is not the decimal text of a signed 64-bit number: overwrite or delete it first")]
     NotAnInteger,
     /// A retry in a linearizable bucket has no valid timestamp, or the key has had too many writes since the first attempt.
-    /// In any other bucket, the condition of a retry is false, and the key has no trace of the first attempt.
+    /// In any other bucket, the condition of a retry is false, and an earlier attempt may have written.
     #[error("an earlier attempt of the write may have been applied, and the key's record can no longer tell")]
     RetryTooLate,
     /// The request needs a linearizable bucket.
