@@ -83,7 +83,7 @@ pub fn prompt(text: &str) -> Option<Password> {
 pub fn password_in(path: &Path) -> Result<Password, Failure> {
     let unreadable = |cause| Failure::File { action: "read", path: path.to_owned(), cause };
     let password = std::fs::File::open(path).and_then(first_line).map_err(unreadable)?;
-    Ok(password.unwrap_or(Password(String::new())))
+    password.ok_or_else(|| unreadable(io::Error::other("it is empty, and its first line must be the password")))
 }
 
 /// The password in an environment variable, which is often filled from a file; `None` if it is empty.
@@ -92,7 +92,8 @@ pub fn password_of_variable(name: &str) -> Option<Password> {
 }
 
 fn first_line(source: impl io::Read) -> io::Result<Option<Password>> {
-    Ok(files::decoded(source).lines().next().transpose()?.map(Password))
+    let line = files::decoded(source).lines().next().transpose()?;
+    Ok(line.map(|line| Password(line.trim_end_matches('\r').to_owned())))
 }
 
 #[cfg(test)]
@@ -102,7 +103,8 @@ mod tests {
     #[test]
     fn neither_a_byte_order_mark_nor_a_line_break_is_a_part_of_a_password() {
         let utf_16 = Vec::from_iter("\u{feff}pé \r\n".encode_utf16().flat_map(u16::to_le_bytes));
-        for saved in ["pé ".as_bytes(), "pé \n".as_bytes(), "\u{feff}pé \r\n".as_bytes(), &utf_16] {
+        for saved in ["pé ".as_bytes(), "pé \n".as_bytes(), "pé \r".as_bytes(), "\u{feff}pé \r\n".as_bytes(), &utf_16]
+        {
             assert_eq!(first_line(saved).unwrap().unwrap().0, "pé ");
         }
     }
