@@ -1,7 +1,10 @@
 """The commands of SECURITY.md, and what it promises about them."""
 
+import http.client
+import ssl
+
 from documents import SECURITY, blocks
-from machines import eventually
+from machines import HTTP, eventually
 
 
 def assert_refused(site, command, reason):
@@ -45,6 +48,45 @@ def test_a_cluster_runs_on_certificates_by_openssl(site):
     site.create_cluster(after_init=f"cp -r admin first-admin\n{openssl}")
     assert eventually(lambda: site.run("cartwheel get default greeting -r all")) == "hello"
     assert site.attempt("cartwheel status --tls first-admin --timeout 500").returncode != 0
+
+
+def connect(cluster, certificate):
+    """A connection to node 1 that is never opened again."""
+    context = ssl.create_default_context(cafile=cluster.home / "ca/ca.crt")
+    context.check_hostname = False
+    context.load_cert_chain(cluster.home / certificate / "client.crt", cluster.home / certificate / "client.key")
+    connection = http.client.HTTPSConnection(cluster.host(1), HTTP, context=context)
+    connection.connect()
+    connection.auto_open = 0
+    return connection
+
+
+def read_greeting(connection):
+    connection.request("GET", "/v1/buckets/default/keys/greeting")
+    return connection.getresponse().read()
+
+
+def has_ended(connection):
+    try:
+        read_greeting(connection)
+    except OSError:
+        return True
+    return False
+
+
+def test_a_revocation_ends_the_open_connections_of_that_certificate_alone(cluster):
+    cluster.run("cartwheel user add bystander --certificate --role read && cartwheel cert client bystander")
+    leaked, other = connect(cluster, "admin"), connect(cluster, "bystander")
+    assert read_greeting(leaked) == b"hello"
+    cluster.follow(SECURITY, "revoke-a-certificate")
+
+    def check():
+        assert read_greeting(other) == b"hello"
+        assert has_ended(leaked)
+
+    eventually(check)
+    assert read_greeting(other) == b"hello"
+    cluster.run("cartwheel user delete bystander")
 
 
 def test_revoked_certificates_are_refused_and_a_renewed_one_is_not(cluster):

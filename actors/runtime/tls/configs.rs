@@ -32,6 +32,7 @@ pub struct TlsPem {
 pub(super) struct Configs {
     pub(super) node: NodeId,
     certificate: CertificateDer<'static>,
+    of_clients: Arc<dyn ClientCertVerifier>,
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     pub(super) node_expires: i64,
@@ -71,7 +72,7 @@ impl Configs {
 
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
         let server = server.and_then(|builder| {
-            builder.with_client_cert_verifier(of_clients).with_single_cert(chain.clone(), key.clone_key())
+            builder.with_client_cert_verifier(Arc::clone(&of_clients)).with_single_cert(chain.clone(), key.clone_key())
         });
         let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let client = client.and_then(|builder| {
@@ -84,12 +85,22 @@ impl Configs {
         Ok(Self {
             node,
             certificate,
+            of_clients,
             server: Arc::new(server),
             client: Arc::new(client),
             node_expires,
             ca_expires,
             usable_until: node_expires.min(last_ca),
         })
+    }
+
+    /// Whether a revocation list names a certificate of a client's chain, which was valid at `time`.
+    pub(super) fn has_revoked(&self, chain: &[CertificateDer<'_>], time: UnixTime) -> bool {
+        let Some((leaf, intermediates)) = chain.split_first() else {
+            return false;
+        };
+        let verdict = self.of_clients.verify_client_cert(leaf, intermediates, time);
+        matches!(verdict, Err(Error::InvalidCertificate(CertificateError::Revoked)))
     }
 
     pub(super) fn is_valid_for(&self, host: &ServerName<'_>) -> bool {

@@ -4,6 +4,7 @@
 //! optional in the TLS handshake, so that the node can refuse a missing or wrong one with a typed error afterwards.
 
 mod configs;
+mod revocable;
 
 pub use configs::ISSUED_PREFIX;
 
@@ -24,6 +25,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use self::configs::Configs;
+use self::revocable::Revocable;
 use super::{Snapshot, Stream};
 use configs::Subject;
 
@@ -94,7 +96,7 @@ impl Tls {
         self.configs.read().check_node(node)
     }
 
-    /// Uses new files for new connections. After an error, the earlier files stay in use.
+    /// Uses new files for new connections, and ends the connections of the certificates that they revoke. After an error, the earlier files stay in use.
     pub fn reload(&self, pem: &TlsPem) -> Result<(), TlsError> {
         let configs = Configs::new(pem)?;
         configs.check_node(self.configs.read().node)?;
@@ -156,12 +158,14 @@ impl Tls {
             self.failed_handshakes.fetch_add(u64::from(!self.accepts_plaintext()), Ordering::Relaxed);
             return Ok(Accepted::plaintext(Box::new(stream)));
         }
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.configs.read().server));
+        let configs = self.configs.current();
+        let acceptor = TlsAcceptor::from(Arc::clone(&configs.server));
         match acceptor.accept(stream).into_fallible().await {
             Ok(stream) => {
-                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
                 let subject = chain.first().and_then(|own| Subject::of(own));
                 let (certificate, issued) = subject.map_or((None, WallTime(0)), |own| (own.common_name, own.issued));
+                let stream = Revocable::new(stream, chain, configs, self.configs.clone());
                 Ok(Accepted { stream: Box::new(stream), security: Security::Encrypted { certificate, issued } })
             }
             Err((error, mut stream)) => {
