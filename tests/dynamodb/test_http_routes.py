@@ -54,9 +54,9 @@ def test_http_and_the_sdk_share_the_items_of_a_table(client, shop, http):
         assert client.get_item(TableName=shop, Key=key_of(order), ConsistentRead=True)["Item"] == key_of(order) | rest
 
     second = {"user": "ada", "order": 2}
-    assert http("GET", f"{bucket}/keys/{quote(json.dumps(second))}?format=json") == second | {"tags": ["a"]}
+    assert http("GET", f"{bucket}/keys/{quote(json.dumps(second))}?format=json") == second | {"tags": {"$set": ["a"]}}
     assert http("GET", f"{bucket}/keys/ada/2")["tags"] == {"SS": ["a"]}
-    assert http("GET", f"/api{bucket}/keys/ada/2?format=json")["values"][0]["json"]["tags"] == ["a"]
+    assert http("GET", f"/api{bucket}/keys/ada/2?format=json")["values"][0]["json"]["tags"] == {"$set": ["a"]}
     snapshot = http("POST", "/v1/snapshots?format=json", {"keys": [{"bucket": shop, "key": "ada/2"}]})
     assert snapshot["items"][0]["attributes"] == second
 
