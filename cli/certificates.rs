@@ -67,6 +67,7 @@ impl Authority {
         let (certificate, path) = (read("ca.crt")?, directory.join("ca.key"));
         let unusable =
             |cause: String| Failure::File { action: "use", path: path.clone(), cause: io::Error::other(cause) };
+        // Ring 0.17 refuses an EC key without its public key (from keytool), or with a padded scalar (from certtool).
         let key = KeyPair::from_pem(&read("ca.key")?).map_err(|_| {
             unusable(format!(
                 "it is no unencrypted PKCS#8 key with its public key: replace it with the new.key of `openssl ec -in {} | openssl pkey -out new.key`",

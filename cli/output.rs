@@ -1,4 +1,7 @@
 //! Output of commands: a table for people or JSON for scripts, never mixed.
+//!
+//! A closed standard output is no error. The runtime of Rust 1.100 opens /dev/null in its place, which can't be told
+//! from an output that the caller discards on purpose, as with Python's `subprocess.DEVNULL`.
 
 use std::fmt::Display;
 use std::io::{self, Write};

@@ -2,8 +2,8 @@
 
 use std::io;
 
-/// Converts an error to one of the same kind whose text has the path and the cause. walkdir 3 prints only the path
-/// (`findings/walkdir-3-errors-omit-their-cause.sh`).
+/// Converts an error to one of the same kind whose text has the path and the cause. walkdir 3.1 prints only the path,
+/// so a missing permission would read like a mistyped name.
 pub fn with_cause(error: walkdir::Error) -> io::Error {
     match (error.path(), error.io_error()) {
         (Some(path), Some(cause)) => io::Error::new(cause.kind(), format!("{}: {cause}", path.display())),

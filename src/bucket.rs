@@ -1,4 +1,4 @@
-//! Buckets: namespaces with their own policy. A bucket is created through Paxos and stored in the layout (decision 53).
+//! Buckets: namespaces with their own policy. A bucket is created through Paxos and stored in the layout.
 
 use std::collections::BTreeMap;
 

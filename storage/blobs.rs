@@ -1,4 +1,4 @@
-//! Key-value separation for large records (Lu et al., "WiscKey", FAST 2016, section 3.2; decision 91).
+//! Key-value separation for large records (Lu et al., "WiscKey", FAST 2016, section 3.2).
 //!
 //! ```text
 //!   objects   key → record, or an empty stub
@@ -6,6 +6,9 @@
 //! ```
 //!
 //! Compactions then rewrite keys, and no large values. Both families change in one write batch.
+//!
+//! Blob files in `objects` itself would need no stubs. But that family has a compaction filter, the throttle, and with
+//! a filter each compaction reads every blob.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
@@ -143,7 +146,7 @@ impl Engine {
     /// as an empty record, which the replica repairs like any corrupt record.
     pub(crate) fn read_blob(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         // A write may come between the reads of the stub and of its blob, so read both again. A snapshot would rule
-        // that out, but its release makes RocksDB rewrite tables of the last level.
+        // that out, but its release makes RocksDB 11.8.1 rewrite tables of the last level.
         for _ in 0..READS_MAX {
             match self.stored_value(Family::Blobs, key) {
                 Ok(None) => {}

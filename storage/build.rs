@@ -1,4 +1,4 @@
-//! Lets programs find the shared RocksDB that they were linked against (decision 68).
+//! Lets programs find the shared RocksDB that they were linked against.
 //!
 //! Cargo passes link arguments only to the package that prints them, so each package with a program runs this script.
 

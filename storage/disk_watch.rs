@@ -114,7 +114,7 @@ impl DiskWatch {
     }
 
     /// Grows the ballast file to the size that opening the store would write. The ballast never shrinks, because freeing
-    /// blocks delays syncs (decision 60).
+    /// blocks delays syncs.
     fn grow_ballast(&self, sizes: Sizes) -> io::Result<()> {
         let (size, needed) = (self.size_of(&["ballast"])?, sizes.logs + OPENING_BYTES);
         let growth = needed.next_multiple_of(OPENING_BYTES).saturating_sub(size);

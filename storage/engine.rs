@@ -524,10 +524,11 @@ pub(crate) fn failed(operation: StoreOperation, error: rocksdb::Error) -> StoreE
     let cause = error.into_string();
     StoreError { operation, cause }
 }
-// The number of the last group commit, stored in each column family that slice clocks depend on (decision 69).
+// The number of the last group commit, stored in each column family that slice clocks depend on.
 //
 // RocksDB flushes each family independently, so different numbers reveal a lost log. The synced mark misses such a
 // loss if one family has flushed the last synced write, or if a power cut has left an older mark.
+// RocksDB's `atomic_flush` would flush the records whenever the small family of the clocks is full.
 
 /// The families whose commit numbers must be equal.
 pub(crate) const FAMILIES: [Family; 3] = [Family::Objects, Family::Trees, Family::Meta];

@@ -1,4 +1,4 @@
-//! The ingestion of a table file, made atomic with the batch of its Merkle leaves (decision 79).
+//! The ingestion of a table file, made atomic with the batch of its Merkle leaves.
 //!
 //! RocksDB makes an ingested file durable at once, before the leaves are in the log. A marker file names the partition
 //! until the leaves are synced, and a store that opens with a marker recounts the leaves of that partition.

@@ -1,4 +1,4 @@
-//! Packs: many small entries stored together as one RocksDB value (decision 65).
+//! Packs: many small entries stored together as one RocksDB value.
 //!
 //! ```text
 //!   key     the first ten bits of the entries' keys, as u16      big-endian
@@ -6,6 +6,12 @@
 //! ```
 //!
 //! A group commit appends its changes to a pack as one merge operand. Flushes, compactions and reads merge operands.
+//!
+//! Every write changes a Merkle leaf, and the leaves are read only at a start, so an entry for each leaf would waste a
+//! memtable insert on every write.
+//!
+//! A tool must not open the store without the merge operator: RocksDB 11.8.1 then drops the log from the first operand
+//! on, and reports success. The synced mark detects that loss.
 
 use std::cell::Cell;
 use std::cmp::Reverse;

@@ -19,7 +19,7 @@ use crate::table_limits::TableCompression;
 pub const STAGED_BYTES_MIN: usize = 512 * 1024;
 
 /// Small tables are flushed after this many bytes. The flush of a full memtable would occupy the disk for a few hundred
-/// milliseconds, in which every sync of the log is slow (decision 60).
+/// milliseconds, in which every sync of the log is slow.
 const LOGGED_BYTES_MAX: usize = 2 << 20;
 
 /// The tables that may wait for the thread. Further tables go through the log.

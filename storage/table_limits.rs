@@ -30,7 +30,7 @@ impl TableLimits {
     }
 }
 
-// Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 60).
+// Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values.
 //
 // Keys are spread by their hash, so all slices of a keyspace hold the same mix of values.
 

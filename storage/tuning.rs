@@ -23,7 +23,7 @@ pub(crate) struct Resources {
 const MIB: usize = 1024 * 1024;
 
 /// Before a new key is written, it is looked up in the Bloom filters of up to ten tables. With the usual ten bits per
-/// key, one new key in twenty caused a needless block read; with 14 bits, one in a hundred does (decision 62).
+/// key, one new key in twenty caused a needless block read; with 14 bits, one in a hundred does.
 const BLOOM_BITS_PER_KEY: f64 = 14.0;
 
 /// The share of a memtable used for its Bloom filter. Most keys read before a write are in no memtable: without the
@@ -34,7 +34,7 @@ const MEMTABLE_FILTER_SHARE: f64 = 0.02;
 const BLOCK_HASH_RATIO: f64 = 0.75;
 
 /// The uncompressed size of a block of records. With twice RocksDB's default, zstd saves 5 % more, and compactions and
-/// scans take a fifth less time; a read from the disk takes up to 4 µs more (decision 99).
+/// scans take a fifth less time; a read from the disk takes up to 4 µs more.
 const BLOCK_BYTES: usize = 8 * 1024;
 
 /// The size of a partition of a table's index. Only the index of the partitions stays in memory, so a read from the
@@ -46,6 +46,9 @@ const RIBBON_FROM_LEVEL: i32 = 5;
 
 /// The compression of the last level from cluster version 3 on: zstd, with a dictionary of samples from the first 2 MB
 /// of each table. A trained dictionary saves 3 % more, and makes each read from the disk 5 µs slower.
+///
+/// With a dictionary, RocksDB 11.8.1 creates a zstd context for each block, which takes an eighth of a compaction's CPU
+/// on a virtual machine. zstd in the upper levels too would cost each write a sixth more CPU.
 pub(crate) const LAST_LEVEL_WITH_ZSTD: [(&str, &str); 2] = [
     ("bottommost_compression", "kZSTD"),
     ("bottommost_compression_opts", "{enabled=true;level=1;max_dict_bytes=16384;max_dict_buffer_bytes=2000000}"),
@@ -82,12 +85,11 @@ const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
 /// RocksDB runs one flush and one compaction at a time: on two cores, more jobs would compete with the shards.
 const BACKGROUND_JOBS: i32 = 2;
 
-/// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table
-/// (decision 60).
+/// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table.
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
 /// The table size of the first two levels below level 0; it triples with each further level. Compactions delete the
-/// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 60).
+/// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs.
 const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
 
 /// The size from which a record goes into a blob file. At this size a put costs about the same either way.
@@ -115,15 +117,16 @@ const INFO_LOGS_KEPT: usize = 4;
 /// Open files other than tables.
 const FILES_BESIDE_TABLES: u32 = 48;
 
-/// Each shard of the table cache rounds its part of the limit up, so the default of 64 shards exceeds the limit by up
-/// to 53 files (`findings/rocksdb-exceeds-max-open-files.sh`).
+/// In RocksDB 11.8.1 each shard of the table cache rounds its part of `max_open_files` up, so the default of 64 shards
+/// exceeds the limit by up to 53 files.
 const TABLE_CACHE_SHARD_BITS: i32 = 4;
 
 /// The lowest limit of open tables that RocksDB accepts.
 const OPEN_TABLES_MIN: u32 = 20;
 
 /// The options of the whole database. With `chains_logs` each log records the end of the previous log, and recovery
-/// stops if that end is missing. Otherwise recovery skips the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
+/// stops if that end is missing. Otherwise RocksDB 11.8.1 replays the writes behind the gap, even with
+/// `kAbsoluteConsistency` (facebook/rocksdb#12488), and a slice clock could survive without its records.
 pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options, rocksdb::Error> {
     // The bindings have no methods for these options. With the strict option, syncing a piece of a table waits for the
     // previous piece. Writes recovered from the log are flushed at startup, as the store reports them as synced.
@@ -241,8 +244,9 @@ fn tune_for_records(options: &mut Options, cache: &Cache) {
     options.set_block_based_table_factory(&table);
 }
 
-/// The options of a table file to ingest: those of the last level, where the file belongs. The bindings can't make
-/// the writer sync in small pieces (`findings/rocksdb-table-writer-ignores-bytes-per-sync.sh`).
+/// The options of a table file to ingest: those of the last level, where the file belongs. The file is not synced in
+/// small pieces: the writer of RocksDB 11.8.1 takes `bytes_per_sync` from its `EnvOptions`, which the crate rocksdb
+/// 0.25 can't set.
 pub(crate) fn table_file(compression: DBCompressionType) -> Options {
     let mut table = record_table_format();
     // The writer knows no level.
@@ -335,6 +339,9 @@ pub(crate) fn unsynced() -> WriteOptions {
 }
 
 /// Options to read only from memory, which holds the filters and indexes of open tables, and the cached blocks.
+///
+/// Use them with one Get for each key. With these options, the MultiGet of RocksDB 11.8.1 still reads from the disk,
+/// and may report an intact record as found with an empty value.
 pub(crate) fn from_memory() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_read_tier(ReadTier::BlockCache);
@@ -342,7 +349,7 @@ pub(crate) fn from_memory() -> ReadOptions {
 }
 
 /// Options to read without caching the block: replicas cache records, and only in a partitioned bucket are adjacent
-/// keys read together (decision 67).
+/// keys read together.
 pub(crate) fn uncached() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.fill_cache(false);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::failpoints::{self, PlantedBug};
 use crate::node::{IncarnationId, StoreId};
 
-// Disk usage of a store, and the watermarks at which a node stops taking data (decision 71).
+// Disk usage of a store, and the watermarks at which a node stops taking data.
 //
 // ```text
 //   free space    pressure     stops

@@ -96,7 +96,7 @@ impl AntiEntropyActor {
     }
 
     /// Sends the store's age to the next peer if no exchange has begun for two intervals (repair is paused or slow).
-    /// Peers need the age to detect a restored backup (decision 47).
+    /// Peers need the age to detect a restored backup.
     fn announce_age(&mut self, context: &mut Context<Self>) {
         let is_overdue = self.node.now().since(self.began) > self.node.repair_interval() * 2;
         if !is_overdue || self.node.rebuild.is_rebuilding() {

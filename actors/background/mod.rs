@@ -1,4 +1,4 @@
-//! Background jobs. Each job asks the scheduler before every step, so one throttle bounds the total load (decision 74).
+//! Background jobs. Each job asks the scheduler before every step, so one throttle bounds the total load.
 //!
 //! | job | runs in | logic in |
 //! |---|---|---|

@@ -4,6 +4,9 @@
 //!   node ── SliceRead ──► source          page by page, several slices at once
 //!        ── ingests a table of the pages
 //! ```
+//!
+//! A stream runs while the node takes writes. With a snapshot before the first write, a rebuilding owner would refuse
+//! writes for hours, and nearly every Merkle leaf would differ afterwards.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

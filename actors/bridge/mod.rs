@@ -7,6 +7,8 @@
 //!
 //! The connecting node sends requests, and the accepting node sends replies. Outside the hot path, use `Peers::call`,
 //! which sends one request to this node or a peer and waits for the reply.
+//!
+//! Links are one-way, so two nodes that connect to each other at once need no rule for which connection stays.
 
 mod call_error;
 mod link;

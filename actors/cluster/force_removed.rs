@@ -1,4 +1,4 @@
-//! Shuts down a force-removed node: the cluster has continued without it (decision 52).
+//! Shuts down a force-removed node: the cluster has continued without it.
 //!
 //! A force-removed node keeps its data but never serves again. Otherwise its clients would read stale values, and
 //! several force-removed nodes could commit layouts of their own (split brain).

@@ -11,6 +11,8 @@
 //!   record     0xc2 | number u64 | the record, perhaps compressed
 //!   reference  0xc3 | number u64 | relay u64 | length u32
 //! ```
+//!
+//! If the relay returned the other owners' acknowledgements, a slow relay would silence its whole zone.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;

@@ -269,7 +269,7 @@ fn millis(millis: u32) -> Duration {
     Duration::from_millis(u64::from(millis))
 }
 
-// The start of a cluster's only founding member, if that node's store is not marked complete (decision 73).
+// The start of a cluster's only founding member, if that node's store is not marked complete.
 
 /// The interval at which the layout is polled.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);

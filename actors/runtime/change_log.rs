@@ -15,6 +15,7 @@ use super::snapshot::Locked;
 #[derive(Debug)]
 pub struct NodeLog {
     log: Locked<ChangeLog>,
+    /// A `watch` channel of tokio 1.55 wakes its receivers in a random order, so a seed would not decide a simulation.
     advanced: Notify,
     /// The feeds for which all writes from before the feed are committed.
     pub settled: Locked<BTreeSet<FeedId>>,

@@ -1,4 +1,4 @@
-//! The drain of a stopping node: its sessions end so that no request is left in doubt (decision 88).
+//! The drain of a stopping node: its sessions end so that no request is left in doubt.
 //!
 //! A session stops reading, answers the requests that it has started, and sends `NotServing` as its last frame. The
 //! other side may then send its unanswered requests to another node, as after GOAWAY in HTTP/2 (RFC 9113, section 6.8).

@@ -1,5 +1,5 @@
 //! One operation on a key through the gateway. The node acts as a client library here: it stamps writes, derives their
-//! request ids, and sends further rounds, but only while the real client waits (decisions 72 and 90).
+//! request ids, and sends further rounds, but only while the real client waits.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,8 +12,7 @@ use redis::{AsyncCommands, AsyncConnectionConfig};
 /// The bucket, whose values are replaced as in the other stores.
 pub const BUCKET: &str = "compared";
 
-/// By default the client of Redis gives up after half a second, which a slow sync may take
-/// (`findings/redis-rs-blpop-loses-what-comes-after-half-a-second.sh`).
+/// By default redis-rs 1.8 gives up on a reply after half a second, which a slow sync may take.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The new version, or the version and the value that a failed compare-and-set has found.
@@ -155,8 +154,8 @@ impl GroupCommit {
             return Ok(());
         }
         let (_, mut writes) = self.open.replace((group + 1, redis::pipe()));
-        // A replica reports a sync only when it is asked again, or after a second. `WAIT` is the first request
-        // (`findings/valkey-lone-waitaof-takes-a-second.sh`).
+        // A replica of Valkey 9.1 reports a sync only when it is asked again, or after a second, so a lone `WAITAOF`
+        // would take that second. `WAIT` is the first request.
         writes.cmd("WAIT").arg(&[1, 0]).cmd("WAITAOF").arg(&[1, 1, 0]).exec_async(connection).await
     }
 }

@@ -1,7 +1,7 @@
 //! The HTTP requests to S3: they time out only if they stall, are retried for minutes, and fail with their cause.
 //!
-//! The client of object_store 0.14 limits the time of a whole request, however steady its progress. Its read timeout
-//! is no remedy, since that also runs while a body is sent.
+//! The client of object_store 0.14 limits the time of a whole request, however steady its progress. Its read timeout is
+//! no remedy, since in reqwest 0.13 that also runs while a body is sent.
 
 use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};

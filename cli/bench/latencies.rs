@@ -16,6 +16,7 @@ pub struct Latencies {
 
 impl Default for Latencies {
     fn default() -> Self {
+        // `saturating_record` of hdrhistogram 7.6 never grows a histogram: without bounds, all latencies would be 2 ns.
         let nanos = Histogram::new_with_bounds(1, NANOS_MAX, DIGITS).expect("these bounds and digits are allowed");
         Self { nanos }
     }

@@ -164,7 +164,8 @@ async fn measure(
     let pacer = schedule.pace().map_err(|cause| Failure::Runtime { cause })?;
     let loops = workers.into_iter().map(|worker| worker.work(workload, &schedule, &recorder));
     let reports = intervals.report(&schedule, &recorder);
-    // Opt out of tokio's cooperative budget: with thousands of workers in one task, some would wait for seconds.
+    // Opt out of the cooperative budget of tokio 1.55, which all futures of a `join_all` share: with thousands of
+    // workers in one task, some would wait for seconds.
     let (_, reported) = tokio::task::unconstrained(join(join_all(loops), reports)).await;
     reported?;
     let elapsed = schedule.elapsed();

@@ -1,4 +1,7 @@
-//! `cartwheel salvage --config FILE` (decision 59).
+//! `cartwheel salvage --config FILE`.
+//!
+//! The records of a force-removed node can return only as new writes: the cluster has closed their origins, so their
+//! dots count as superseded. An operator must ask for that, or any old machine would resurrect the keys deleted since.
 
 mod offer;
 

@@ -1,5 +1,5 @@
 //! The bucket into which a restore writes, in a running cluster. Its values are written as a client writes them, with new
-//! dots: tombstone GC may have closed the origins of a backup's dots (decision 89).
+//! dots: tombstone GC may have closed the origins of a backup's dots.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Backup and restore (docs/operating/BACKUP.md, decisions 80 and 89).
+//! Backup and restore (docs/operating/BACKUP.md).
 //!
 //! ```text
 //!   backup:          nodes ─► prepare (hints, repair) ─► create ─► slice_reader ─► repository ─► Storage
@@ -10,6 +10,9 @@
 //!
 //! The crate prints nothing, and asks its [`Host`] for the date. `manifest`, `slice_index`, `leaves` and `coverage`
 //! decide without IO.
+//!
+//! A client drives the backup, so nodes need no credentials for the repository. Backups are ordered by number, since
+//! the client's clock may be wrong. A restore reads the backup twice, so that a damaged backup writes nothing.
 
 mod bucket_writer;
 mod change_copy;

@@ -108,7 +108,7 @@ pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
     // frames into one write.
     stream.set_nodelay(true)?;
     // Disable lingering, or the kernel would keep sending the requests of a closed connection, and a write
-    // already retried on another node could arrive a minute later (decision 66).
+    // already retried on another node could arrive a minute later.
     stream.set_zero_linger()?;
     Ok(stream)
 }

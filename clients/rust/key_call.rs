@@ -117,7 +117,7 @@ impl KeyCall {
         Ok(Written::of_delete(done, route.is_in_doubt()))
     }
 
-    /// Reads a part of the key once and deletes exactly that, so that no retry removes a later write (decision 90).
+    /// Reads a part of the key once and deletes exactly that, so that no retry removes a later write.
     pub(crate) async fn delete_part(
         &self,
         part: Part,

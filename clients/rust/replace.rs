@@ -1,4 +1,10 @@
-//! Writes that read their key first: a plain overwrite, and a change of the expiry (decision 90).
+//! Writes that read their key first: a plain overwrite, and a change of the expiry.
+//!
+//! The client reads once, so all attempts have the same context. If the coordinator read the key, a delayed attempt
+//! would read a later write, and replace it.
+//!
+//! An expiry changes by a conditional put of the same value. A change in place would be lost: an owner that has missed
+//! it would expire the value, and a merge would spread that.
 
 use std::time::Duration;
 

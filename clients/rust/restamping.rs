@@ -1,4 +1,4 @@
-//! New timestamps for refused writes. Only the client may restamp, as only it knows the write is pending (decision 72).
+//! New timestamps for refused writes. Only the client may restamp, as only it knows the write is pending.
 
 use bytes::Bytes;
 use cartwheel_wire::message::Message;

@@ -18,7 +18,7 @@ use crate::connect::{TcpConnect, name_and_address};
 /// The size of a socket read. rustls alone would ask for 4 KiB at a time.
 const READ_LEN: usize = 32 * 1024;
 
-/// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.
+/// Ring 0.17 refuses an EC key without its public key (from keytool), or with a padded scalar (from certtool).
 const KEY_ENCODING: &str = "no RSA (2048 bits or more), P-256, P-384 or Ed25519 key in a standard encoding: replace an EC \
                             key of keytool or certtool with the new.key of `openssl ec -in client.key -out new.key`";
 

@@ -1,4 +1,4 @@
-//! The client's estimate of the cluster time, which supplies the timestamps of writes (decision 72).
+//! The client's estimate of the cluster time, which supplies the timestamps of writes.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

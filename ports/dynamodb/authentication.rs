@@ -74,6 +74,7 @@ async fn by_signature(
     // The signature covers the body, so the body is read before the sender is proven, and some account must pay.
     let account = known.as_ref().map_or_else(|| gateway.account_of(peer.address), |caller| caller.account().clone());
     let body = body::read(&account, body, BODY_LEN_MAX).await.map_err(unreadable)?;
+    // A key's secret derives from the cluster secret: a stored secret can't be hashed, and would be in every backup.
     // While the cluster secret changes, an access key has a secret for each accepted cluster secret.
     let keys = Vec::from_iter(secrets.iter().map(|secret| signing_key(&signature, secret)));
     if !signature.is_by(&keys, head, &body) {

@@ -1,4 +1,7 @@
 //! The attempts of one call of an SDK, which share the header `amz-sdk-invocation-id` (docs/using/DYNAMODB.md, "Retries").
+//!
+//! A retry must get the outcome of its first attempt. Otherwise, after one lost reply, OpenTofu 1.11 fails on its own
+//! state lock, and leaves the lock behind.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The DynamoDB API of a node (docs/using/DYNAMODB.md, decision 98).
+//! The DynamoDB API of a node (docs/using/DYNAMODB.md).
 //!
 //! ```text
 //!   port: signature, invocation id ─► api/: validation, replies ─► store ─► Gateway ─► the key's proposer: rules

@@ -1,4 +1,4 @@
-//! The HTTP port of a node: probes, metrics, console, admin API and key-value API (decision 78).
+//! The HTTP port of a node: probes, metrics, console, admin API and key-value API.
 //!
 //! ```text
 //!   server ─► connection ─► dispatch: route, origin, login, permission ─► routes/ ─► Gateway of the node

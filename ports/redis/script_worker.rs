@@ -1,4 +1,4 @@
-//! The script worker: a child process of a node, which runs its long scripts (decision 97).
+//! The script worker: a child process of a node, which runs its long scripts.
 //!
 //! One instruction of Lua can take a time that is quadratic in the script's memory, and only a process can be stopped
 //! within an instruction. The worker is the node's own program, so their messages need no version.

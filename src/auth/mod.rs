@@ -1,4 +1,4 @@
-//! Users, roles, and the check of a request against the permission column of the message table (decision 77).
+//! Users, roles, and the check of a request against the permission column of the message table.
 //!
 //! Certificates and password hashes are verified by the shell, which passes the results in.
 

@@ -1,4 +1,4 @@
-//! Admission control for background jobs (the Dynamo paper, 6.5; decision 74).
+//! Admission control for background jobs (the Dynamo paper, 6.5).
 //!
 //! ```text
 //!   job ── request ──► queue by priority ── grant: size of the step ──► one bounded step ── report ──► throttle

@@ -1,4 +1,4 @@
-//! The step size and delay of a background job, chosen so that the job barely delays client requests (decision 60).
+//! The step size and delay of a background job, chosen so that the job barely delays client requests.
 //!
 //! A step has a fixed cost (a round trip and a sync, like a client's write) and a cost for its records. Under client
 //! load the throttle keeps the cost of the records below the fixed cost. Small probes measure the fixed cost, as in BBR
@@ -37,7 +37,7 @@ const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
 
 /// Each window multiplies the delay factor by the first number if client requests were slow, and else by the second.
-/// The factor therefore settles where about one window in four is slow (decision 60).
+/// The factor therefore settles where about one window in four is slow.
 const BACKOFF: f64 = 2.0;
 const RECOVERY: f64 = 0.8;
 
@@ -174,7 +174,7 @@ fn working_time(bytes: u64) -> Duration {
     Duration::from_nanos(bytes.saturating_mul(10))
 }
 
-// The floors of the jobs that move or remove records in bulk (decision 60).
+// The floors of the jobs that move or remove records in bulk.
 
 /// The largest delay factor of a job that restores replicas or frees disk space.
 const URGENT: u32 = 3;

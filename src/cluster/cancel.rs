@@ -1,4 +1,4 @@
-//! The cancellation of an open layout change (decision 70).
+//! The cancellation of an open layout change.
 //!
 //! ```text
 //!   copying ── a majority of the old members confirm ──► reading new: too late

@@ -1,4 +1,4 @@
-//! The layout with which the survivors continue after a majority of the members is permanently lost (decision 52).
+//! The layout with which the survivors continue after a majority of the members is permanently lost.
 
 use super::{PlanError, StageError};
 use crate::failpoints::{self, PlantedBug};

@@ -1,4 +1,7 @@
-//! Changes of the cluster metadata: a layout with the next revision, and the same owners (decisions 53 and 75).
+//! Changes of the cluster metadata: a layout with the next revision, and the same owners.
+//!
+//! The layout's Paxos chooses each revision, so changes of buckets and of members have one order, and each is validated
+//! against all earlier ones. A Paxos instance for each bucket would need its own handling of lost votes and new voters.
 
 use std::collections::BTreeSet;
 

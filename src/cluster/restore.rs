@@ -1,4 +1,7 @@
-//! The cluster metadata in a backup, and the metadata revisions that begin and end a restore (decision 80).
+//! The cluster metadata in a backup, and the metadata revisions that begin and end a restore.
+//!
+//! The metadata names the backup until the restore has ended. That makes a resumed restore safe, and no later restore
+//! can bring back deleted keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! The active cluster version (decision 76). As in TigerBeetle, the cluster switches versions only once every node has
+//! The active cluster version. As in TigerBeetle, the cluster switches versions only once every node has
 //! the new program, so a node can be rolled back until then.
+//!
+//! A node never activates a version by itself: with an empty disk, it can't tell a new cluster from an old one.
 
 use std::collections::BTreeMap;
 

@@ -57,7 +57,7 @@ impl Voter<'_> {
     }
 
     /// Checks that the proposer may follow the epoch that Paxos has chosen. A layout that begins a lineage takes effect
-    /// once its proposer follows it (decision 52), so the proposer must not have voted on another proposal since.
+    /// once its proposer follows it, so the proposer must not have voted on another proposal since.
     pub fn check_chosen(self, epoch: &Epoch, ballot: Ballot) -> Result<(), &'static str> {
         let (voted, vote) = self.vote;
         let is_voter = *voted == epoch.after;

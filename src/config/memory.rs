@@ -37,7 +37,7 @@ const CLIENT_BYTES_MAX: u64 = 2048 * MIB;
 const BYTES_PER_CONNECTION: u64 = 256 * 1024;
 const CONNECTIONS_MIN: u32 = 2048;
 
-/// The block cache gets 1/16 of the cache memory. Only partitioned buckets cache blocks of records (decision 67).
+/// The block cache gets 1/16 of the cache memory. Only partitioned buckets cache blocks of records.
 const BLOCKS_PART: u64 = 16;
 
 /// A budget as it is configured.

@@ -61,7 +61,7 @@ pub struct ClusterSection {
     /// The file from which the shell has read the secret, or empty.
     pub secret_file: String,
     pub members: Vec<FoundingMember>,
-    /// The active cluster version of the first layout (decision 76).
+    /// The active cluster version of the first layout.
     pub founding_version: u16,
 }
 

@@ -286,7 +286,8 @@ fn fit<C>(step: &Step<'_, C>, places: Places) -> Places {
 /// conditional write, which only the first owner decides; or a write without a timestamp, whose late attempt would
 /// replace newer writes.
 fn may_move(request: &KeyRequest, conflict: ConflictRule) -> bool {
-    // A retry is not stamped again if it loses to an earlier write from a fast clock (decision 72).
+    // A retry is not stamped again if it loses to an earlier write from a fast clock, since its value may have been
+    // read and overwritten since the first attempt.
     if conflict == ConflictRule::Lww {
         return false;
     }

@@ -281,7 +281,8 @@ pub fn time_to_answer(remaining: Duration) -> Duration {
     remaining - REPLY_TRAVEL_TIME.min(remaining / REPLY_TRAVEL_SHARE)
 }
 
-/// Refuses a forwarded write that was in flight for longer than its client waits (decision 66).
+/// Refuses a forwarded write that was in flight for longer than its client waits. TCP delivers what a network partition
+/// has delayed even after the sender has closed, and by then the record may have dropped the dedup id of the write.
 ///
 /// If the refusal reaches a forwarding node that is still waiting, the write only seemed late because of clock skew.
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {

@@ -144,7 +144,7 @@ fn nodes_in(places: Places, target: &Target) -> Vec<NodeId> {
     places.iter().map(|place| target.placement.nodes[place]).collect()
 }
 
-// Validation of the stamp that a client has issued for a write (decision 72).
+// Validation of the stamp that a client has issued for a write.
 
 /// Stamps and the cluster time are rounded down to milliseconds, which must not refuse a new stamp.
 const STAMP_ROUNDING: Duration = Duration::from_millis(2);

@@ -201,7 +201,7 @@ impl Write {
         let Some(context) = self.context.clone() else {
             return;
         };
-        // Every write acknowledged before this write began is on some replica of this quorum (decision 72).
+        // Every write acknowledged before this write began is on some replica of this quorum.
         if let Some((stamp, now)) = self.rank.outranked() {
             let error = outranked(&context, stamp, now, step);
             return step.reply(Err(error));
@@ -244,7 +244,7 @@ fn not_started<C>(error: ReplicaError, step: &Step<'_, C>) -> RequestError {
         _ => RequestError::NotStored { node },
     }
 }
-// Whether a last-writer-wins write has lost to a newer stamp, and must be retried with a new stamp (decision 72).
+// Whether a last-writer-wins write has lost to a newer stamp, and must be retried with a new stamp.
 
 /// How far a stamp may be ahead of the coordinator's time before it counts as a future stamp.
 const STAMP_LEAD_MS: u64 = 1_000;

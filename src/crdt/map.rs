@@ -302,7 +302,7 @@ impl Update<'_> {
     }
 
     /// The stamp of a value, above those of the known values. If the client's stamp is older, this may be a delayed
-    /// attempt of a write that a later write has replaced: only a client that still waits sends it again (decision 72).
+    /// attempt of a write that a later write has replaced: only a client that still waits sends it again.
     fn stamp_above(&self, known: &Record) -> Result<Stamp, RequestError> {
         let values = known.live().filter(|version| is_of_type(version, FieldType::Value));
         let newest = values.map(stamp_of).max().unwrap_or(Stamp::ZERO);

@@ -18,6 +18,10 @@
 //! - A *cursor* holds the position that a watch has reached in each log.
 //! - The *initial scan* reports all existing keys, unless the client asks only for new changes.
 //! - The *verified time* is the time on which the clocks of a majority agree. Zero stands for an unknown time.
+//!
+//! The dots of writes can't serve as a cursor: an expiry or a merge mints none, and their origins would take kilobytes.
+//! Nor can one entry for each key replace the log: a cursor could pass the old position of a moved entry without an
+//! event, while the new entry is lost with its node.
 
 pub mod block;
 mod cursor;

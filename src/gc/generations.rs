@@ -5,6 +5,8 @@
 //!                  closed   previous   current     the current one has many origins ─► 6 begins
 //!   slice clock    1 entry  an entry per origin    every node uses 6, three GC rounds ─► 4 is closed
 //! ```
+//!
+//! Generations are counted, not timed: by wall time, a new node whose clock is behind would write into a closed one.
 
 use super::SliceClocks;
 use crate::layout::Layout;

@@ -11,7 +11,7 @@
 //! coordinator lost in a power failure. Each step above is a whole round of [`GcRounds`](super::GcRounds), which begins
 //! by waiting for the maximum write age, so no message outlasts a step.
 //!
-//! The same steps close all origins of the old generations at once, which bounds the clocks (decision 45).
+//! The same steps close all origins of the old generations at once, which bounds the clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

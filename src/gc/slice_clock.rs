@@ -82,7 +82,7 @@ impl SliceClock {
     }
 
     /// Like [`Self::implies`], but a closed origin does not count: an owner still stores a write of such an origin that
-    /// replaces one of its values (decision 69).
+    /// replaces one of its values.
     pub fn has_received(&self, record: &Record) -> bool {
         self.implies(record) && record.history().is_within(|dot| self.up_to(dot.origin) != u64::MAX)
     }

@@ -6,6 +6,9 @@
 //! ```
 //!
 //! The replicas write the hints, and `coordination/handoff.rs` delivers one record.
+//!
+//! A write does not know whether its hint is new, so an exact count would need a read before each hint, and a
+//! correction after each crash. The counts therefore come from scans, and the quota is approximate.
 
 mod counts;
 mod quota;

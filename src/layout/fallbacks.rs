@@ -2,6 +2,9 @@
 //!
 //! In a small cluster, all members that don't own a partition are its fallbacks. A *large* cluster bounds them, so that
 //! tombstone GC need not wait for every member.
+//!
+//! The bound belongs to an epoch, and never begins with the activation of a cluster version. It changes the order of
+//! the fallbacks, from which a bucket with a larger n takes its owners, so it needs the transfers of a layout change.
 
 use std::collections::BTreeMap;
 

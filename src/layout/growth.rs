@@ -1,4 +1,4 @@
-//! The growths of a cluster: the layout changes that have left a layout of one member (decision 47).
+//! The growths of a cluster: the layout changes that have left a layout of one member.
 //!
 //! The only member of a layout chooses the next layout by itself, and so can an old copy of its store. Paxos does not
 //! keep two such layouts apart, so nodes compare their last growths instead.

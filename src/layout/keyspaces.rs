@@ -1,4 +1,7 @@
 //! The owners of each keyspace in one epoch (REPLICATION.md, "Keyspaces").
+//!
+//! A new bucket joins the keyspace with the number of its n, whatever replicas that keyspace has now. The buckets that
+//! applications create with the defaults then get the operator's replication, and are not missing from a new zone.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The lineage of a layout: the forced commits that have excluded lost members (decision 52).
+//! The lineage of a layout: the forced commits that have excluded lost members.
 
 use serde::{Deserialize, Serialize};
 

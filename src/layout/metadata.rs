@@ -1,4 +1,4 @@
-//! Cluster metadata: the part of a layout that operators change without moving data (decision 75).
+//! Cluster metadata: the part of a layout that operators change without moving data.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -320,7 +320,7 @@ impl Layout {
     /// node has the partition's keys any more, so requests need not ask an old owner.
     ///
     /// A read quorum of the remaining owners finds each write that any of them has. Both r and w are capped at the
-    /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum (decision 50).
+    /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum.
     fn old_owners(&self, partition: PartitionId, keyspace: Keyspace) -> Option<OldOwners> {
         let (old, n) = self.former.as_ref()?.of(partition, keyspace);
         if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountForceRemovedOwners) {

@@ -1,4 +1,4 @@
-//! Decides whether a starting node founds a new cluster (decision 73).
+//! Decides whether a starting node founds a new cluster.
 //!
 //! The configuration of a sole founder names no other node, however much its cluster has grown. With an empty
 //! directory, the node can't distinguish its first start from a start after the loss of its disk.

@@ -11,6 +11,9 @@
 //! Equal sums mean equal records. A write changes its leaf's sum by one subtraction and one addition, in the same batch
 //! as the record. Only a store that has lost synced writes builds its trees from the records. Only leaves are stored;
 //! the sums of inner nodes are added up when a peer asks for them.
+//!
+//! Leaves don't divide as they fill: with 32 records in each, a billion keys would need 750 MB of sums in memory. The
+//! key log finds the differences in a large leaf instead.
 
 mod forest;
 mod key_log;

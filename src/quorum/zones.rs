@@ -1,4 +1,7 @@
 //! The owners of one key by zone.
+//!
+//! Zones come from the layout, and not from gossip: two coordinators that disagreed on the zone of an owner would have
+//! quorums that don't overlap.
 
 use super::{Places, QuorumKind, majority};
 use crate::failpoints::{self, PlantedBug};

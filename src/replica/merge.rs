@@ -103,7 +103,7 @@ pub(super) fn merge(
 /// The versions of a record that an owner's clock covers, and yet does not prove obsolete.
 ///
 /// The clock of a closed origin also covers writes that no owner received. An owner that still has the value replaced
-/// by such a write has not processed the write; dropping the write's version would lose both values (decision 69).
+/// by such a write has not processed the write; dropping the write's version would lose both values.
 struct Sparing {
     /// Closed origins of this generation and later ones are spared; `None` if no version is spared.
     from: Option<Generation>,

@@ -84,8 +84,7 @@ impl ReplicaError {
     }
 }
 
-// The summary that a coordinator sends in a digest read, so that other owners need not send or read their record
-// (decision 67).
+// The summary that a coordinator sends in a digest read, so that other owners need not send or read their record.
 
 /// A few bytes that identify one replica's record. Another replica with the same record replies `Same`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

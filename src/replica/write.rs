@@ -223,7 +223,7 @@ fn answered_context(record: &Record, seen: Context, write: &ClientWrite, dot: Op
 /// gaps belong to other keys. Closing the gaps keeps contexts from growing for clients that write without reading.
 ///
 /// The context never covers the dot of another client's write, even an obsolete write. A replica that missed that write
-/// would learn the dot from the context, and its stale value would seem to include the write (decision 2).
+/// would learn the dot from the context, and its stale value would seem to include the write.
 fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
     let has_seen_all = if failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
         record.dots().all(|dot| dot.origin != origin)

@@ -8,6 +8,9 @@
 //!
 //! A store that was restored from a backup can't detect the rollback by itself. Each store therefore saves its age
 //! before telling a peer, and each peer saves the ages of other stores in its own store state.
+//!
+//! The age names each start. A single counter would not do, since a restored node that runs while its peers are down
+//! would reach the old count again. Nor would slice clocks, which are reset when a record is lost.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! The effect of a write on the size of its record, and the one rule by which full disks and quotas refuse writes
-//! (decision 71).
+//! The effect of a write on the size of its record, and the one rule by which full disks and quotas refuse writes.
 //!
 //! The size of a record is that of its live values with their attributes. Dedup entries, expiries, history and
 //! tombstones are bounded and don't count, so a renewal of a lock, a `GETEX` and a delete add nothing.

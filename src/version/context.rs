@@ -5,6 +5,7 @@
 //! ```
 //!
 //! The signature is keyed with the cluster's secret and covers bucket id, key and entries.
+//! The key's hash would not do: it is not cryptographic, and two keys with one hash would accept each other's contexts.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -3,6 +3,9 @@
 //!
 //! A retried write may have left a duplicate version that no context covers. Every merge drops such a version if the
 //! write's id is among the record's dedup ids.
+//!
+//! The ids are bounded. To keep them all until a network partition has ended, a busy key would grow by eight bytes a
+//! write while any node is down, and each write sends the whole record. An evicted id only lets a sibling return.
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -18,7 +18,8 @@ pub(crate) trait Journal {
 //
 // RocksDB replays its log up to the first damage and drops the rest. This behaviour is right for a torn write at the
 // end of the log, but silently loses synced writes when the disk has damaged the middle of the log. The synced mark
-// tells the two cases apart.
+// tells the two cases apart. It also reveals that the newest log is missing, which RocksDB (as of rocksdict 0.3.29)
+// does not report: its manifest lists only closed logs.
 
 pub(crate) const FILE: &str = "cartwheel.synced";
 

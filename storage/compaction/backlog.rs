@@ -1,4 +1,4 @@
-//! How far compactions lag behind flushes and ingestions (decision 60).
+//! How far compactions lag behind flushes and ingestions.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
@@ -65,7 +65,7 @@ fn share(amount: u64, due: u64, full: u64) -> f64 {
     (amount.saturating_sub(due) as f64 / (full - due) as f64).min(1.0)
 }
 
-// Adjusts the compaction throttle to the backlog, to write stalls and to a low disk (decision 60).
+// Adjusts the compaction throttle to the backlog, to write stalls and to a low disk.
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 

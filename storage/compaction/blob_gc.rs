@@ -1,4 +1,4 @@
-//! Garbage collection of blob files (decision 91).
+//! Garbage collection of blob files.
 //!
 //! RocksDB's own blob GC moves the oldest quarter of all blobs in each compaction, however little of it is garbage. So
 //! it is on only for the compactions that this module begins.

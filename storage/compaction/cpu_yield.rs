@@ -1,7 +1,9 @@
-//! Cooperative scheduling for threads that copy records in bulk (decision 60).
+//! Cooperative scheduling for threads that copy records in bulk.
 //!
 //! Linux lets a busy thread finish its time slice, often 4 ms, while a woken thread waits for the core. A request wakes
 //! several threads in turn, so these waits add up.
+//!
+//! A lower thread priority does not shorten them, and `SCHED_IDLE` starves a transfer on saturated cores.
 
 use std::thread;
 use std::time::{Duration, Instant};

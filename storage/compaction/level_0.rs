@@ -1,4 +1,4 @@
-//! The limits of level 0 of the records, which are raised while tables are ingested beside writes (decision 79).
+//! The limits of level 0 of the records, which are raised while tables are ingested beside writes.
 //!
 //! A table that lies around a local record lands in level 0, and so does the small flush before it. The flush spans all
 //! keys, so each compaction of level 0 rewrites the whole base level: up to 256 MiB for every four ingested tables.

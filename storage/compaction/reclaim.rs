@@ -2,6 +2,8 @@
 //!
 //! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has purged its
 //! tombstones, or drained slices to new owners, would keep its size until the same amount of data is written again.
+//!
+//! RocksDB's deletion-triggered compaction ignores memtables, and rewrites a whole level for a small table of removals.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

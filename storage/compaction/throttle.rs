@@ -1,4 +1,4 @@
-//! Throttles the compactions that reclaim disk space, and those of transfers (decision 60).
+//! Throttles the compactions that reclaim disk space, and those of transfers.
 //!
 //! The rate limiter of RocksDB is fixed at the opening, and would slow the compactions that writes wait for. So the
 //! throttle is a compaction filter that keeps every record, and rests on the thread of the compaction.

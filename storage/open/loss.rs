@@ -1,4 +1,4 @@
-//! Recovery of a store that has lost synced writes but is opened anyway (decision 22).
+//! Recovery of a store that has lost synced writes but is opened anyway.
 //!
 //! Each column family is flushed independently, and only the log keeps them consistent. Without the log, Merkle leaves
 //! and slice clocks may cover lost records: the leaves would hide these records from a rebuild, and the clocks would

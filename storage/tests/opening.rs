@@ -254,7 +254,7 @@ fn open(path: &Path, change: impl FnOnce(&mut OpenOptions)) -> Result<RocksStore
     RocksStore::open(options)
 }
 
-/// RocksDB 11.8.1 drops them in silence: `findings/rocksdb-without-its-merge-operator-drops-the-log.sh`.
+/// Without the operator, RocksDB 11.8.1 ends the replay of its log at the first merge operand, and reports success.
 #[test]
 fn writes_that_a_tool_without_the_merge_operator_has_dropped_are_noticed() {
     let directory = TempDir::new().unwrap();

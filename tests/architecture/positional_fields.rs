@@ -1,6 +1,6 @@
-//! MessagePack bodies and stored records have no field names: a field is known by its position
-//! alone. An attribute that leaves a field out moves the next value into its place, and no error
-//! says so; an untagged enum tells its variants apart by fields that have no names.
+//! MessagePack bodies and stored records have no field names: a field is known by its position alone. In rmp-serde 1.3,
+//! an attribute that leaves a field out moves the next value into its place, and no error says so; an untagged enum
+//! tells its variants apart by fields that have no names.
 
 use std::path::Path;
 
@@ -53,7 +53,7 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
     let forbidden = attributes.filter(|start| {
         let attribute = &source[*start..];
         let end = attribute.find(")]").unwrap_or(attribute.len());
-        // A struct that is only encoded as a map may leave out a new field (decision 76), and has to say so.
+        // A struct that is only encoded as a map may leave out a new field, and has to say so.
         if attribute[end..].starts_with(")] // Only in maps.") {
             return false;
         }

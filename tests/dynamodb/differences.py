@@ -99,7 +99,7 @@ def a_global_index_refuses_to_select_what_it_lacks(case):
 
 @of("dynoxide")
 def a_new_item_has_no_old_attributes(case):
-    """AWS is silent. [C updateItem/basic; S test_update_item_returnvalues_all_old; D] dynoxide returns the key."""
+    """AWS is silent. [C updateItem/basic; S test_update_item_returnvalues_all_old; D] dynoxide 1.5 returns the key."""
     is_it = case.request.get("ReturnValues") == "ALL_OLD" and case.operation == "UpdateItem"
     return (
         is_it
@@ -370,7 +370,7 @@ def misjudged_by(*oracles):
 
 @of("dynalite")
 def legacy_or_looks_at_all_conditions(case):
-    """[G LegacyConditionalParameters.ConditionalOperator; S test_query_filter_or; X] dynalite takes only the first."""
+    """[G LegacyConditionalParameters.ConditionalOperator; S test_query_filter_or; X] dynalite 4.0 reads the first."""
     return case.request.get("ConditionalOperator") == "OR" and case.judged_items and verdict(case)
 
 

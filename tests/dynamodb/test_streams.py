@@ -1,5 +1,7 @@
 """Streams and continuous backups, with boto3's clients at different nodes."""
 
+# The tests state the expected records themselves. moto 5.2 is no oracle: its streams show cancelled transactions.
+
 import json
 import time
 

@@ -1,4 +1,4 @@
-//! Fallbacks (docs/decisions, 37): when a coordinator turns to them, and when it does not.
+//! Fallbacks: when a coordinator turns to them, and when it does not.
 
 use std::sync::Arc;
 use std::time::Duration;

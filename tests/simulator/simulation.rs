@@ -249,8 +249,8 @@ impl Simulation {
     /// otherwise. Messages arrive between two steps, timers whenever they are due. Over long steps
     /// more arrives at once and a run costs less: each step of each host has its price.
     ///
-    /// Panics at any other step: timers count whole milliseconds, so that they and the time of day
-    /// would drift apart.
+    /// Panics at any other step: timers count whole milliseconds, so in turmoil 0.7 they and the time of day would
+    /// drift apart.
     #[track_caller]
     pub fn step(mut self, step: Duration) -> Self {
         let is_whole = step.subsec_nanos().is_multiple_of(1_000_000);

@@ -1,4 +1,4 @@
-//! Structs that are encoded as arrays, and may still gain fields (decision 76).
+//! Structs that are encoded as arrays, and may still gain fields.
 //!
 //! A new field goes last, is an `Option`, and has `#[serde(default)]`, so that older messages decode. An older client
 //! skips the field of a reply. An older node refuses the field unless it is nil.

@@ -2,7 +2,7 @@
 //!
 //! The message table also lists each message's sender, path through a node, and access (read or write). A message names
 //! its reply type and its kind. The kind's number is on the wire, so the number never changes and is never reused.
-//! A new message or field belongs to a new protocol version (decision 76).
+//! A new message or field belongs to a new protocol version.
 
 pub mod client;
 mod codec;

@@ -98,7 +98,7 @@ impl Stamp {
     }
 }
 
-/// The timestamp that a client has given to a write and to all its retries (decision 72).
+/// The timestamp that a client has given to a write and to all its retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Issued {

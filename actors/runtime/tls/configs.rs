@@ -53,7 +53,7 @@ impl Configs {
         let last_ca = cas.chunks(1).map(expires).max().unwrap_or(0);
         let mut roots = RootCertStore::empty();
         cas.into_iter().try_for_each(|ca| roots.add(ca)).map_err(|cause| bad("tls.ca", "certificate", cause))?;
-        #[allow(deprecated)] // For its lack of post-quantum key exchange (decision 77).
+        #[allow(deprecated)] // For its lack of post-quantum key exchange. In return, ring compiles in seconds.
         let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
         let of_clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         // A CA without a list has revoked nothing.
@@ -165,7 +165,7 @@ pub enum TlsError {
     LacksHost { host: String },
     #[error("tls.key does not fit tls.certificate: {0}")]
     Key(rustls::Error),
-    /// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.
+    /// Ring 0.17 refuses an EC key without its public key (from keytool), or with a padded scalar (from certtool).
     #[error(
         "tls.key is no RSA (2048 bits or more), P-256, P-384 or Ed25519 key in a standard encoding: replace an EC key of keytool or certtool with the new.key of `openssl ec -in KEY -out new.key`"
     )]

@@ -1,4 +1,4 @@
-//! TLS on a node's connections, by rustls (decision 77).
+//! TLS on a node's connections, by rustls.
 //!
 //! A certificate's common name says whose it is: `node-3` is node 3, and any other name is a user. A certificate is
 //! optional in the TLS handshake, so that the node can refuse a missing or wrong one with a typed error afterwards.

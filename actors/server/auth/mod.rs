@@ -1,4 +1,4 @@
-//! Logins, permission checks and the audit log, for all client protocols (decision 77).
+//! Logins, permission checks and the audit log, for all client protocols.
 
 mod authenticator;
 mod caller;

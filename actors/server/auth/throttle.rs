@@ -3,6 +3,8 @@
 //! A wrong guess keeps its turn for a second, so an address has one guess per second at a user's password. Other
 //! addresses, other users and open connections don't wait. The throttle does not know which names are users, so its
 //! timing can't show them.
+//!
+//! There is no lockout, which would let anyone lock out any user.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};

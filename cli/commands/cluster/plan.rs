@@ -24,7 +24,7 @@ const SAMPLES_MAX: usize = 16;
 /// The time for the phases of a layout change.
 const PHASES: Duration = Duration::from_secs(1);
 
-/// The time that the throttle's slow start adds under client load (decision 60).
+/// The time that the throttle's slow start adds under client load.
 const SLOW_START: Duration = Duration::from_secs(2);
 
 /// What bounds the rate of a rebalance.

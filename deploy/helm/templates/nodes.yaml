@@ -65,7 +65,7 @@ spec:
           {{- include "cartwheel.container" $ | nindent 10 }}
           {{- if and (eq (len $.Values.nodes) 1) (eq (join "," $.Values.cluster.founders) (toString .id)) }}
           # A sole founder needs --bootstrap at its first start, and refuses the flag later.
-          # Beside other nodes it never gets the flag, so a lost volume founds no second cluster (decision 73).
+          # Beside other nodes it never gets the flag, so a lost volume founds no second cluster.
           # Only the store knows whether the founding was finished, so a trial start, which stops at once, asks the node.
           command:
             - sh

@@ -55,6 +55,7 @@ pub fn failure_of(lua: &Lua, error: Value) -> Result<Failure> {
         };
     }
     if let Some(line) = line {
+        // The text of Valkey 9.1, which the differential test requires. Valkey 9.0 also names the script's SHA-1.
         text = format!("{text} script: on @user_script:{line}.");
     }
     keep(lua, text.len())?;

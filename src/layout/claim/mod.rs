@@ -8,7 +8,7 @@
 //! 4. an even spread: the load of a failed node goes to many others.
 //!
 //! A minimum-cost flow meets the first three goals exactly. Swaps of owners that add no transfer then improve the
-//! spread. The same input gives the same layout on every machine.
+//! spread. The same input gives the same layout on every machine. All arithmetic is therefore in integers.
 
 mod balance;
 mod owner_sets;

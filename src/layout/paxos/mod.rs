@@ -34,6 +34,9 @@
 //!
 //! This module guarantees that no two nodes follow different values. The caller decides which nodes may vote, and how
 //! the other nodes learn the value.
+//!
+//! A voter that has lost its vote can't copy one from the other voters: it would not learn of a promise that only it
+//! has given, and that a proposer still counts.
 
 mod ballot;
 mod proposal;

@@ -97,8 +97,7 @@ pub fn fallback_becomes_owner(seed: u64) -> Simulation {
         .at_most(secs(200))
 }
 
-/// The nodes 1, 2 and 3 agree on a layout, and then 3, 4 and 5, without those that know it: it must be the same
-/// (decision 49).
+/// The nodes 1, 2 and 3 agree on a layout, and then 3, 4 and 5, without those that know it: it must be the same.
 pub fn two_majorities_vote(seed: u64) -> Simulation {
     let first = links(&[1], &[4, 5]);
 

@@ -1,4 +1,4 @@
-//! Members that are lost for good, and are a majority: the others go on without them (decision 52).
+//! Members that are lost for good, and are a majority: the others go on without them.
 
 use cartwheel::bucket::Bucket;
 use cartwheel::layout::{Phase, View};

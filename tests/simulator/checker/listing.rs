@@ -8,8 +8,9 @@
 //!
 //! W owners have what was acknowledged, and r of them are listed, so that one that has it is
 //! asked. It is dead there only if a delete has come, of this value or of one that replaced it: a
-//! put leaves the key where it is. A key whose delete has not reached every owner may be shown, by
-//! docs/decisions, 8. Where the last writer wins, a delete takes what is stamped no later.
+//! put leaves the key where it is. A key whose delete has not reached every owner may be shown,
+//! since a listing is the union of the owners' keys. Where the last writer wins, a delete takes what
+//! is stamped no later.
 //!
 //! Nothing is expected of keys of which an owner is damaged, or has forgotten what it had not
 //! synced, nor of a partition of which the page says that it is incomplete.

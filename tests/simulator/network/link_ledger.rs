@@ -1,8 +1,8 @@
 //! The faults between pairs of hosts, and what they amount to while several last.
 //!
-//! Faults overlap, and each ends by itself: two cuts take two mends, and a release ends no cut.
-//! turmoil keeps one state for each direction, which the last call decides, so it is told what the
-//! faults that last amount to, and only when that changes.
+//! Faults overlap, and each ends by itself: two cuts take two mends, and a release ends no cut. turmoil 0.7 keeps one
+//! state for each direction, which the last call decides, so it is told what the faults that last amount to, and only
+//! when that changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

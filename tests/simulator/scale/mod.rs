@@ -1,7 +1,7 @@
 //! Counts what one node costs in a cluster of any size: `make scale`.
 //!
 //! The nodes are real, have the default settings, and run in simulated time, so the counts repeat. They run without
-//! turmoil, each of whose steps takes time by the cube of the hosts (`findings/`).
+//! turmoil, since in its version 0.7 the time of a step grows with the cube of the number of hosts.
 
 mod network;
 mod node;

@@ -1,5 +1,5 @@
 //! What the caller should do about an error. The kind travels with each error, so that a client also understands the
-//! errors of newer nodes (decision 76).
+//! errors of newer nodes.
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
