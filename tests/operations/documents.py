@@ -5,17 +5,27 @@ import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-OPERATIONS = "docs/operating/OPERATIONS.md"
+OPERATIONS = tuple(f"docs/operating/{page}.md" for page in ("SETUP", "CLUSTER_CHANGES", "MAINTENANCE", "RECOVERY"))
+COMPATIBILITY = "docs/COMPATIBILITY.md"
 SECURITY = "docs/operating/SECURITY.md"
 MONITORING = "docs/operating/MONITORING.md"
 DEPLOY = "deploy/README.md"
-GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/operating/HEALTH.md", "docs/operating/SICK_NODES.md", DEPLOY]
+GUIDES = [
+    *OPERATIONS,
+    COMPATIBILITY,
+    SECURITY,
+    MONITORING,
+    "docs/operating/HEALTH.md",
+    "docs/operating/SICK_NODES.md",
+    DEPLOY,
+]
 
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 
 
 def read(path):
-    return (ROOT / path).read_text()
+    """The text of a file, or of a tuple of pages as one document."""
+    return "".join(map(read, path)) if isinstance(path, tuple) else (ROOT / path).read_text()
 
 
 def anchor(heading):

@@ -1,4 +1,4 @@
-"""The recipe for ccache in OPERATIONS.md, with the real ccache."""
+"""The recipe for ccache in SETUP.md, with the real ccache."""
 
 import os
 import shlex

@@ -1,4 +1,4 @@
-"""The tasks of OPERATIONS.md that change the replication and the data centres, under TLS."""
+"""The tasks of CLUSTER_CHANGES.md that change the replication and the data centres, under TLS."""
 
 from documents import OPERATIONS, blocks
 from machines import eventually

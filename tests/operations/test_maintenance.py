@@ -1,10 +1,10 @@
-"""The tasks of OPERATIONS.md that keep the members as they are."""
+"""The tasks of the guides that keep the members as they are."""
 
 import shutil
 
 import pytest
 
-from documents import OPERATIONS, blocks, inline_code, sections
+from documents import COMPATIBILITY, OPERATIONS, blocks, inline_code, sections
 from machines import eventually
 
 NODES = (1, 2, 3)
@@ -20,11 +20,11 @@ def warnings(site):
     return {line for line in lines if (" WARN " in line or " ERROR " in line) and "notify systemd" not in line}
 
 
-@pytest.mark.parametrize("section", ["rolling-restart", "upgrade"])
-def test_every_node_restarts_without_a_warning(cluster, section):
+@pytest.mark.parametrize(("guide", "section"), [(OPERATIONS, "rolling-restart"), (COMPATIBILITY, "upgrade")])
+def test_every_node_restarts_without_a_warning(cluster, guide, section):
     assert_serves(cluster)
     before, earlier = cluster.pids(), warnings(cluster)
-    cluster.follow(OPERATIONS, section)
+    cluster.follow(guide, section)
     assert not set(before) & set(cluster.pids())
     assert_serves(cluster)
     assert not (new := warnings(cluster) - earlier), "\n".join(sorted(new))

@@ -1,4 +1,4 @@
-"""The tasks of OPERATIONS.md that change the members, under TLS."""
+"""The tasks of CLUSTER_CHANGES.md and RECOVERY.md that change the members, under TLS."""
 
 from documents import OPERATIONS, blocks
 from machines import eventually

@@ -1,4 +1,4 @@
-"""The HAProxy section for Redis in OPERATIONS.md, in front of three nodes."""
+"""The HAProxy section for Redis in SETUP.md, in front of three nodes."""
 
 import contextlib
 import os
