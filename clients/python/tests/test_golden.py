@@ -22,7 +22,7 @@ ID = bytes.fromhex("00112233445566778899aabbccddeeff")
 BLIND = PutItem("cart:1001", b"milk")
 FULL = PutItem("cart:1001", b"milk", CONTEXT, "text/plain", {"language": "français"})
 EXPIRY = datetime.fromtimestamp(1_700_000_000, timezone.utc)
-PROTOCOL = (ROOT / "docs/using/PROTOCOL.md").read_text()
+PROTOCOL = (ROOT / "docs/reference/CLIENT_MESSAGES.md").read_text()
 
 
 def sections(name: str) -> list[tuple[str, bytes]]:

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-const PAGES: [&str; 2] = ["using/PROTOCOL.md", "operating/ADMIN_PROTOCOL.md"];
+const PAGES: [&str; 4] =
+    ["using/PROTOCOL.md", "reference/CLIENT_MESSAGES.md", "reference/ADMIN_MESSAGES.md", "reference/PEER_MESSAGES.md"];
 
-/// Both pages, as one text.
+/// All pages, as one text.
 pub struct Document(String);
 
 /// The cells of one table, without its head.
