@@ -1,4 +1,4 @@
-//! The compression of values between zones (PROTOCOL.md, "Compressed values").
+//! The compression of values between zones (PEER_MESSAGES.md, "Compressed values").
 //!
 //! Each value is deflated by itself (RFC 1951). If two values shared a dictionary, the length of a frame under TLS would
 //! tell the writer of one value about the other (Kelsey, "Compression and Information Leakage of Plaintext", 2002).

@@ -1,4 +1,4 @@
-//! One copy of a record for each remote zone (PROTOCOL.md, "Relayed records").
+//! One copy of a record for each remote zone (PEER_MESSAGES.md, "Relayed records").
 //!
 //! ```text
 //!   coordinator ══ record ═════► relay ◄─ fetch ─┐

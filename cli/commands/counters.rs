@@ -12,7 +12,7 @@ use crate::output::{self, Format};
 /// Show every member's metrics for Prometheus: requests, backpressure, tombstones
 ///
 /// Counters start at zero when their node starts. `cartwheel_overloads_total` counts the requests that were refused as
-/// overloaded (backpressure). With -o json the counters have the names of docs/operating/ADMIN_PROTOCOL.md. The exit code is 0 if
+/// overloaded (backpressure). With -o json the counters have the names of docs/reference/ADMIN_MESSAGES.md. The exit code is 0 if
 /// any node replies and 4 if none does; members that do not reply are named on standard error.
 #[derive(Debug, Args)]
 pub struct Counters {}

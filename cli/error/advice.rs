@@ -68,7 +68,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "Read the key with `cartwheel get -o json`, and put the merged value with --context."
         }
         RequestError::RecordTooLarge { .. } => {
-            "Only a client program can resolve it: see `RecordTooLarge` in docs/using/PROTOCOL.md."
+            "Only a client program can resolve it: see `RecordTooLarge` in docs/reference/CLIENT_MESSAGES.md."
         }
         RequestError::ValueTooLarge { .. } => return Some(cut()),
         RequestError::KeyLength { .. } => {

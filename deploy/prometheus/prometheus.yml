@@ -1,4 +1,4 @@
-# Relative paths start at the directory of this file. docs/operating/OPERATIONS.md creates the user and its certificate.
+# Relative paths start at the directory of this file. docs/operating/SETUP.md creates the user and its certificate.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -16,7 +16,7 @@ pub const PROBLEM_JSON: &str = "application/problem+json";
 /// An error. Only the kind `OutcomeUnknown` means that a write may have been applied.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Problem {
-    /// The name of the error, as in docs/using/PROTOCOL.md.
+    /// The name of the error, as in docs/reference/CLIENT_MESSAGES.md.
     title: String,
     status: u16,
     detail: String,

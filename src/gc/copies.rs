@@ -69,7 +69,7 @@ pub enum CopyError {
     Outdated(#[from] OutdatedStore),
     /// Both nodes keep running: neither can tell which layout the operator wants.
     #[error(
-        "the layout of {node} lacks its peer's change from a single node to epoch {epoch}, so one of the two layouts comes from an old copy of that single node. Rebuild the nodes that follow the copy from empty directories (\"An outdated copy\" in OPERATIONS.md)"
+        "the layout of {node} lacks its peer's change from a single node to epoch {epoch}, so one of the two layouts comes from an old copy of that single node. Rebuild the nodes that follow the copy from empty directories (\"An outdated copy\" in RECOVERY.md)"
     )]
     Forked { node: NodeId, epoch: u64 },
 }
@@ -77,7 +77,7 @@ pub enum CopyError {
 /// A rolled-back store whose return could discard or replace acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the data directory of {node} is an outdated copy: {proof}. Keep the directory: if the other nodes have the data, rebuild {node} from an empty directory and salvage the copy, or else reidentify the copy (\"An outdated copy\" in OPERATIONS.md)"
+    "the data directory of {node} is an outdated copy: {proof}. Keep the directory: if the other nodes have the data, rebuild {node} from an empty directory and salvage the copy, or else reidentify the copy (\"An outdated copy\" in RECOVERY.md)"
 )]
 pub struct OutdatedStore {
     node: NodeId,

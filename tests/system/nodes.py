@@ -17,7 +17,7 @@ from faults.machine import Machine
 
 # The HTTP and Redis ports default to loopback, which only the node's own namespace reaches.
 SETTINGS = ("listen.insecure=true", "listen.http=0.0.0.0:7402", "listen.redis=0.0.0.0:7403", "memory.budget=1GiB")
-# The kinds of the messages, from docs/using/PROTOCOL.md.
+# The kinds of the messages, from docs/reference/CLIENT_MESSAGES.md.
 KINDS = {
     "Status": 34,
     "Ring": 35,
@@ -60,7 +60,7 @@ class Nodes(Cluster):
         return Client(self.address(node), timeout=3, attempt_timeout=3, retries=0)
 
     def request(self, node: int, message: str, **fields: object) -> Any:
-        """A node's reply to a message of docs/operating/ADMIN_PROTOCOL.md.
+        """A node's reply to a message of docs/reference/ADMIN_MESSAGES.md.
 
         Polls by the command line would add to the latencies and to the bytes between peers that scenarios measure.
         """

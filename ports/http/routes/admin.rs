@@ -1,4 +1,4 @@
-//! The admin API: the messages of docs/operating/ADMIN_PROTOCOL.md as JSON.
+//! The admin API: the messages of docs/reference/ADMIN_MESSAGES.md as JSON.
 
 use cartwheel::message::Message;
 use cartwheel::message::client::{

@@ -1,4 +1,4 @@
-//! Changes of the layout whose new owners die, and the commands of `docs/operating/OPERATIONS.md` that restore service.
+//! Changes of the layout whose new owners die, and the commands of `docs/operating/CLUSTER_CHANGES.md` that restore service.
 
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;

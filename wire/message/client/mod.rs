@@ -1,4 +1,4 @@
-//! Client requests and their replies. `docs/using/PROTOCOL.md` describes each for other languages.
+//! Client requests and their replies. `docs/reference/CLIENT_MESSAGES.md` describes each for other languages.
 
 mod backup;
 mod bucket;
