@@ -130,9 +130,9 @@ def test_a_script_keeps_its_order_in_a_pipeline_when_a_rare_branch_first_writes_
     assert seen == [NIL, NIL, NIL, NIL, b"1"]
 
 
-def test_beyond_a_transaction_a_new_database_refuses_all_writes_but_deletes(cluster, connect):
+def test_beyond_a_transaction_a_strict_database_refuses_all_writes_but_deletes(cluster, connect):
     policy = ["--linearizable", "--redis-database=20", f"--value-len-max={8 * MIB}"]
-    cluster.create_bucket("lenient", *policy, "--redis-atomicity=transaction")
+    cluster.create_bucket("lenient", *policy, "--redis-atomicity=batch")
     new, lenient = connect(), connect(database=20)
     for words in (pairs("wide", 1001), pairs("heavy", 3, bytes(3 * MIB))):
         assert lenient(["MSET", *words]) == "OK" and lenient(["DEL", *words[::2]]) == len(words) // 2
@@ -144,7 +144,7 @@ def test_beyond_a_transaction_a_new_database_refuses_all_writes_but_deletes(clus
     assert new(["MSET", *pairs("wide", 1000)]) == "OK"
     assert new(["MGET", *keys]) == [b"1"] * 1000 + [NIL]
     assert new(["DEL", *keys]) == 1000
-    assert lenient(["MSETNX", *pairs("wide", 1001)]).code == "CROSSSLOT"
+    assert new(["MSETNX", *pairs("wide", 1001)]).code == "CROSSSLOT"
 
 
 def test_a_script_invalidates_a_tag_of_150_items(connect):
@@ -211,12 +211,12 @@ def test_transactions_that_run_alone_keep_their_order_with_the_commands_after_th
     assert (replies[14], replies[16]) == (4, b"4") and not isinstance(replies[15], Error)
 
 
-def test_before_cluster_version_3_a_new_database_takes_an_mset_beyond_a_transaction(tmp_path):
+def test_before_cluster_version_3_an_mset_beyond_a_transaction_is_refused_too(tmp_path):
     identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
     (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
     with Target(tmp_path, settings={"ring.partitions": 16}) as node:
-        assert node.redis()(["MSET", *pairs("wide", 101)]) == "OK"
-        assert node.metric("redis_non_atomic_commands_total") == 1
+        assert node.redis()(["MSET", *pairs("wide", 101)]).code == "CROSSSLOT"
+        assert node.metric("redis_non_atomic_commands_total") == 0
 
 
 def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):
@@ -326,21 +326,20 @@ def test_commands_that_run_key_by_key_against_the_atomicity_of_their_bucket_are_
 
     with Target(tmp_path, settings={"ring.partitions": 16}) as node:
         node.create_bucket("batched", "--linearizable", "--redis-database=1", "--redis-atomicity=batch")
-        node.create_bucket("lenient", "--linearizable", "--redis-database=2", "--redis-atomicity=transaction")
+        node.create_bucket("strict", "--linearizable", "--redis-database=2")
         client = node.redis(2)
         run_on_many_keys(client, 1000)
         run_on_many_keys(node.redis(1), 1001)
         assert (counted(), reported()) == (0, set())
 
-        run_on_many_keys(client, 1001)
-        assert [counted(command=command) for command in ("exec", "mset", "del")] == [1, 1, 1]
-        assert reported() == {"exec", "mset", "del"}
+        assert client(["DEL", *pairs("wide", 1001)[::2]]) == 0
+        assert (counted(command="del"), reported()) == (1, {"del"})
 
         # The commands are small, and only the lists that they change are over 8 MiB.
         lists = [f"list:{number}" for number in range(10)]
         assert [client(["RPUSH", key, bytes(900_000)]) for key in lists] == [1] * 10
-        assert client.pipeline("MULTI", *(["RPUSH", key, 1] for key in lists), "EXEC")[-1] == [2] * 10
-        assert (counted(command="exec"), counted()) == (2, 4)
+        assert "CROSSSLOT" in client.pipeline("MULTI", *(["RPUSH", key, 1] for key in lists), "EXEC")[-1]
+        assert ([client(["LLEN", key]) for key in lists], counted()) == ([1] * 10, 1)
 
 
 def test_a_last_writer_wins_database_refuses_what_needs_a_transaction(connect):

@@ -228,11 +228,16 @@ def is_frozen(cluster, node):
 def test_without_a_majority_errors_come_within_five_seconds_on_an_open_connection(cluster, connect):
     writer, reader, keys = connect(), connect(), [f"doubt:{number}" for number in range(20)]
     assert set(writer.pipeline(*(["INCR", key] for key in keys))) == {1}
+    # A pipeline shares a commit, which fails before it writes. Only a single command can be in doubt.
+    singles = {key: connect() for key in keys[10:]}
     with cluster.paused(2), cluster.paused(3):
         eventually(lambda: is_frozen(cluster, 2) and is_frozen(cluster, 3))
         began = time.monotonic()
         reader.send(["GET ready"])
-        outcomes = codes(writer, *(["INCR", key] for key in keys))
+        for key, single in singles.items():
+            single.send([["INCR", key]])
+        outcomes = codes(writer, *(["INCR", key] for key in keys[:10]))
+        outcomes += [single.read().code for single in singles.values()]
         assert reader.read().code == "TRYAGAIN"
         assert time.monotonic() - began < 5
     assert {"INDOUBT"} <= set(outcomes) <= {"INDOUBT", "TRYAGAIN"}
