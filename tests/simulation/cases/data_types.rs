@@ -46,7 +46,7 @@ pub fn recreated_bucket(seed: u64) -> Simulation {
             let old = things.put("old", "milk").w(3).await?;
             cluster.until(secs(7)).await;
             things.put("hinted", "eggs").await?;
-            things.client().delete_bucket(BUCKET).await?;
+            things.client().force_delete_bucket(BUCKET).await?;
             create(&cluster, |_| ()).await?;
             cluster.until(secs(25)).await;
             expect(&cluster, &things.keys().try_collect::<Vec<_>>().await?.len(), &0);

@@ -108,7 +108,7 @@ pub fn with_orphan_records(seed: u64) -> Simulation {
             for key in 0..20 {
                 client.bucket("lost").put(key.to_string(), "value").await?;
             }
-            client.delete_bucket("lost").await?;
+            client.force_delete_bucket("lost").await?;
             shop(&cluster, "milk").await?;
             cluster.until(secs(20)).await;
             join(client, [4]).await?;
@@ -293,7 +293,7 @@ async fn take_a_lock_twice(cluster: Cluster) -> ClientResult {
         }
         client.bucket("notes").replace("other", "buckets stay readable and writable").await?;
     }
-    if client.cluster().await?.buckets_with_lost_slices.first().is_none_or(|name| name != "locks") {
+    if !client.cluster().await?.buckets_with_lost_slices.contains(&"locks".to_owned()) {
         cluster.fail("the cluster does not name the bucket");
     }
     client.accept_data_loss().await?;

@@ -17,7 +17,8 @@ pub fn without_agreeing_clocks(seed: u64) -> Simulation {
             let timeless = ["INCR count", "HSET hash a 1", "SET text 1 NX", "TTL text", "DEL text"];
             expect(&cluster, 1, &timeless, &[":1", ":1", "+OK", ":-1", ":1"]).await?;
             let refused = "-TRYAGAIN the key or the write has an expiry";
-            expect(&cluster, 2, &["INCR lease", "SET new 1 EX 10"], &[refused; 2]).await?;
+            expect(&cluster, 2, &["INCR lease"], &[refused]).await?;
+            expect(&cluster, 2, &["SET new 1 EX 10"], &[refused]).await?;
             expect(&cluster, 3, &["INCR count", "EXPIRE count 10", "INCR count"], &[":2", refused, ":3"]).await
         })
         .at(secs(6), Fault::Kill(vec![1, 2, 3]))
