@@ -137,24 +137,6 @@ impl RequestError {
     pub fn is_ambiguous(&self) -> bool {
         self.kind() == ErrorKind::OutcomeUnknown
     }
-
-    /// The name of [`Self::is_retryable`] before 1.2.
-    #[deprecated(since = "1.2.0", note = "use `is_retryable`")]
-    pub fn is_worth_a_retry(&self) -> bool {
-        self.is_retryable()
-    }
-
-    /// The name of [`Self::is_definite`] before 1.2.
-    #[deprecated(since = "1.2.0", note = "use `is_definite`")]
-    pub fn settles_all_attempts(&self) -> bool {
-        self.is_definite()
-    }
-
-    /// The name of [`Self::is_ambiguous`] before 1.2.
-    #[deprecated(since = "1.2.0", note = "use `is_ambiguous`")]
-    pub fn leaves_the_outcome_open(&self) -> bool {
-        self.is_ambiguous()
-    }
 }
 
 /// The derived encoding of an error.
