@@ -38,44 +38,40 @@
 //!       └── link × peer  one connection                       requests in flight on it, which fail
 //! ```
 //!
-//! | folder | holds |
-//! |---|---|
-//! | `node/` | builds the actors in order, then opens the listeners |
-//! | `server/` | incoming connections: accept loop, handshake, logins, sessions of clients and peers |
-//! | `bridge/` | outgoing connections to peers, calls, and the handlers of calls |
-//! | `shard/` | coordinator and replica, and the dispatch to them |
-//! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
-//! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
-//! | `admin/` | admin requests: status, counters, ring, buckets, key listing, queries, membership and layout changes |
-//! | `server/transaction/` | the coordination of transactions, and the resolver |
-//! | `extension/` | actors of other crates |
-//! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
-//! | `supervision.rs` | restarts after panics |
-//! | `runtime/` | network, TLS, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats |
-//! | `failpoints/` | panics on demand, for tests |
+//! ARCHITECTURE.md describes the folders.
 //!
 //! Every actor is supervised: a panic loses the message being handled, and the actor restarts. An extension restarts
 //! after a backoff, and is stopped if it fails too often, while the node continues. Each connection is a task, and a
 //! panic in that task closes the connection.
 
 mod admin;
+mod anti_entropy;
+mod auth;
 mod background;
 pub mod bridge;
 mod cluster;
+mod consensus;
+mod coordination;
 #[warn(missing_docs)]
 pub mod extension;
 pub mod failpoints;
+mod feed;
 mod frames;
+mod gossip;
+mod hints;
+mod maintenance;
 pub mod node;
+mod replica;
+mod ring;
 pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
 
 pub use admin::HostFacts;
-pub use cluster::{Members, reason_of_refusal};
+pub use auth::{AuthStats, Caller};
+pub use coordination::{QuerySource, TransactionOutcome};
 pub use frames::{grow_input, shrink_input};
-pub use server::{
-    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, NodeStats, QuerySource, Slot,
-    TransactionOutcome, refuse_protocol,
-};
+pub use gossip::Members;
+pub use ring::reason_of_refusal;
+pub use server::{Acceptor, ConnectionState, Gateway, KeyCall, KeyError, NodeStats, Slot, refuse_protocol};

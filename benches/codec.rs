@@ -4,12 +4,12 @@
 
 use std::hint::black_box;
 
-use cartwheel::layout::{Phase, View};
 use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel::message::client::{Got, Put, PutDone, Sibling};
 use cartwheel::message::frame::{Frame, Parsed};
-use cartwheel::message::replica::{ReplicaPut, ReplicaStored};
 use cartwheel::message::{self, DecodeError, Message};
+use cartwheel::replica::messages::{ReplicaPut, ReplicaStored};
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel_benches::{BATCH, key, put, replica_put, stream};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 

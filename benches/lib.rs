@@ -5,12 +5,13 @@ pub mod cluster;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{Get, Operation, Put, QuorumOptions};
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::replica::{Address, ReplicaPut, ReplicaPutItem};
 use cartwheel::message::{self, Message};
 use cartwheel::node::OperationId;
+use cartwheel::replica::messages::{ReplicaPut, ReplicaPutItem};
+use cartwheel::ring::layout::{Phase, View};
+use cartwheel::store::Address;
 use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 
 /// How many items a batch has: what a busy session finds in its socket at once.
@@ -114,7 +115,7 @@ pub fn replica_put() -> ReplicaPut {
         address: Address { bucket: BucketId(0), key: key(slot) },
         record: record.clone(),
         synced: false,
-        reason: cartwheel::message::replica::PutReason::Write,
+        reason: cartwheel::replica::messages::PutReason::Write,
         stands_in_for: None,
     };
     ReplicaPut {

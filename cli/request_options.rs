@@ -1,7 +1,7 @@
 //! Options of a request: context and consistency level.
 
 use cartwheel::limits::N_MAX;
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel_client::Remove;
 use cartwheel_client::{Add, Expire, Replace};
 use cartwheel_client::{Context, Delete, DeleteBatch, Get, GetBatch, Increment, Put};

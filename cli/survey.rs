@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use cartwheel::bucket::Bucket;
-use cartwheel::health::{Health, Observations, StopVerdict};
+use cartwheel::cluster::health::{Health, Observations, StopVerdict};
 use cartwheel::message::client::{ClusterDescription, MemberDescription, RingDescription, StatusDescription};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};

@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 
 use super::MetadataAdmin;
 use crate::bridge::{Envelope, Router};
+use crate::replica::Requester;
 use crate::runtime::StoreRebuild;
-use crate::shard::Requester;
 
 #[derive(Clone)]
 pub struct BackupAdmin(pub MetadataAdmin, pub Arc<StoreRebuild>);

@@ -1,4 +1,4 @@
-//! Commits or cancels a layout change, by Paxos among the members of the current layout (`src/layout/paxos/`).
+//! Commits or cancels a layout change, by Paxos among the members of the current layout (`src/ring/layout/paxos/`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use cartwheel::cluster::{CancelError, CommandId, check_readiness, check_staying_owners};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::layout::Epoch;
-use cartwheel::membership::PHI_DOWN;
-use cartwheel::membership::check_force_removal;
+use cartwheel::gossip::membership::PHI_DOWN;
+use cartwheel::gossip::membership::check_force_removal;
+use cartwheel::gossip::messages::clock::ClockQuery;
 use cartwheel::message::client::{ClusterDescription, LayoutCommit, PlannedLayout, RequestError};
-use cartwheel::message::clock::ClockQuery;
-use cartwheel::message::layout::{CancelVote, LayoutPropose, LayoutPull, Readiness, ReadinessQuery};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::Epoch;
+use cartwheel::ring::messages::{CancelVote, LayoutPropose, LayoutPull, Readiness, ReadinessQuery};
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 
@@ -21,7 +21,7 @@ use super::layout::{refused, undecided};
 use super::metadata::MetadataAdmin;
 use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
-use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
+use crate::ring::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
 
 /// The error for a commit that another proposal has superseded. The winning epoch may still include `lost` nodes.
 fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {

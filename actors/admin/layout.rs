@@ -4,26 +4,28 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use actix::Addr;
-use cartwheel::auth::{Authority, Principal};
 use cartwheel::cluster::{Reports, check_guarantees};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::layout::Epoch;
-use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
+use cartwheel::gossip::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
     BucketSizes, Cluster, ClusterDescription, ClusterMember, JobKind, LayoutCommit, LayoutHistory, LayoutPlan,
     MemberChange, PlannedLayout, RequestError, StagedChange,
 };
-use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::Epoch;
+use cartwheel::ring::layout::{Authority, Principal};
+use cartwheel::ring::messages::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery};
 use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
 use tokio::sync::Mutex;
 
 use super::flatten;
-use crate::background::partition_bytes;
 use crate::bridge::{Envelope, Peers, Router};
-use crate::cluster::{AskForBuckets, ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
+use crate::cluster::AskForBuckets;
+use crate::gossip::{ClusterClock, Members};
+use crate::maintenance::partition_bytes;
+use crate::ring::{Follow, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
 

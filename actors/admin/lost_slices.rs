@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel::cluster::CommandId;
+use cartwheel::consensus::messages::register::SlicesLost;
+use cartwheel::consensus::register::Voters;
 use cartwheel::message::client::{AcceptDataLoss, ClusterDescription, RequestError};
-use cartwheel::message::register::SlicesLost;
-use cartwheel::register::Voters;
 use cartwheel::store::SliceId;
 
 use super::MetadataAdmin;

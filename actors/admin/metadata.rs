@@ -7,7 +7,6 @@ use std::time::Duration;
 use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::cluster::{CommandId, newer_metadata_may_allow};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::layout::Epoch;
 use cartwheel::message::client::BucketEdit;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
@@ -17,6 +16,7 @@ use cartwheel::message::client::{Erase, Erasure};
 use cartwheel::message::client::{LayoutCancel, LayoutStage, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::Epoch;
 use cartwheel::time::Moment;
 use futures::StreamExt;
 use futures::future::{join, join_all};
@@ -27,7 +27,8 @@ use super::LayoutAdmin;
 use super::layout::undecided;
 use crate::bridge::Envelope;
 use crate::bridge::Router;
-use crate::cluster::{LayoutSource, VOTE_TIMEOUT, push_layout};
+use crate::cluster::LayoutSource;
+use crate::ring::{VOTE_TIMEOUT, push_layout};
 
 /// The timeout for pushing a new bucket to a node. A node that misses the push fetches the bucket later.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use cartwheel::anti_entropy::messages::TreeRoots;
 use cartwheel::cluster::Reports;
 use cartwheel::coordination::check_forwarded_write;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, MemberChange, RequestError, StagedChange};
 use cartwheel::message::hello::RebuildState;
-use cartwheel::message::layout::{LayoutRemove, Removal};
-use cartwheel::message::tree::TreeRoots;
 use cartwheel::node::NodeId;
+use cartwheel::ring::messages::{LayoutRemove, Removal};
 use futures::future::join_all;
 
 use super::layout::{LayoutAdmin, refused};

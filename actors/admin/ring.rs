@@ -6,15 +6,16 @@ use std::sync::Arc;
 use cartwheel::config::{self, Config, FoundingMember};
 use cartwheel::key::KeyHash;
 use cartwheel::keyspace::Replication;
-use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{
     Founding, FoundingDescription, KeyspaceDescription, KeyspaceOwners, Locate, Located, MemberDescription,
     RequestError, Ring as RingRequest, RingDescription,
 };
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 
 use crate::bridge::Router;
-use crate::cluster::{KnownBuckets, Members};
+use crate::cluster::KnownBuckets;
+use crate::gossip::Members;
 
 /// Sources of addresses newer than the addresses in the committed layout.
 struct Addresses {

@@ -5,11 +5,11 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use cartwheel::cluster::health::RedisNotices;
 use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters, TransactionCounters};
-use cartwheel::failure::PeerState;
-use cartwheel::health::RedisNotices;
+use cartwheel::gossip::failure::PeerState;
+use cartwheel::gossip::membership::PHI_DOWN;
 use cartwheel::hints::HintStats;
-use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
     PeerStatus, ShardStatus, SlowRequests, Status, StatusDescription, Survey,
@@ -21,8 +21,8 @@ use tokio::sync::Mutex;
 
 use super::LayoutAdmin;
 use crate::bridge::{Envelope, Links, PeerIdentity, Router, ShardLinks};
-use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
+use crate::gossip::{ClusterClock, Members};
 use crate::runtime::TableStats;
 use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
@@ -301,7 +301,7 @@ pub fn routes(router: &mut Router, layouts: LayoutAdmin) {
 fn redacted<R: 'static>(mut reply: R, ring: &Snapshot<cartwheel::ring::Ring>, envelope: &Envelope) -> R {
     // A node that asks for its own client redacts the reply itself.
     if let Some(authority) = &envelope.authority {
-        cartwheel::auth::redact(&mut reply, &ring.read(), &authority.principal);
+        cartwheel::cluster::auth::redact(&mut reply, &ring.read(), &authority.principal);
     }
     reply
 }

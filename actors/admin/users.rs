@@ -3,8 +3,8 @@
 use std::future::ready;
 use std::time::Duration;
 
-use cartwheel::auth::HashedChange;
 use cartwheel::cluster::CommandId;
+use cartwheel::cluster::auth::HashedChange;
 use cartwheel::message::client::{Password, RequestError, UserChange, UserDescription, UserEdit, UserList};
 use cartwheel::ring::Ring;
 use cartwheel::version::ContextSecret;

@@ -5,25 +5,26 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Supervised};
+use cartwheel::anti_entropy::gc::SliceClocks;
+use cartwheel::anti_entropy::messages::SliceClocksQuery;
 use cartwheel::background::delay_factor;
+use cartwheel::cluster::Rebalance;
 use cartwheel::config::RepairSection;
 use cartwheel::counters::ScrubCounters;
-use cartwheel::gc::SliceClocks;
 use cartwheel::hints::{HintQuota, HintStats};
 use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, SliceId};
 use cartwheel::time::Moment;
-use cartwheel::transfer::Rebalance;
 use futures::future::join_all;
 
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
 use crate::bridge::Router;
-use crate::cluster::{ClusterClock, Members, RingActor, SaveStoreState, StoreRefusal};
+use crate::gossip::{ClusterClock, Members};
+use crate::ring::{RingActor, SaveStoreState, StoreRefusal};
 use crate::runtime::{EntropySource, NodeLog, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::ShardDispatcher;
 
@@ -74,7 +75,7 @@ pub struct Published {
 }
 
 impl NodeContext {
-    pub(super) fn route<M, F>(
+    pub(crate) fn route<M, F>(
         self: &Arc<Self>,
         router: &mut Router,
         handler: impl Fn(Arc<Self>, M) -> F + Send + Sync + 'static,
@@ -94,7 +95,7 @@ impl NodeContext {
         self.shards.clock.now()
     }
 
-    pub(super) fn repair_interval(&self) -> Duration {
+    pub(crate) fn repair_interval(&self) -> Duration {
         Duration::from_millis(self.config.interval_ms.into())
     }
 
@@ -102,30 +103,30 @@ impl NodeContext {
         self.shards.ring.read().layout().partition_bits()
     }
 
-    pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
+    pub(crate) fn delay_factor(&self, kind: JobKind) -> u32 {
         let only_moves = self.shards.ring.read().only_moves();
         delay_factor(kind, only_moves, self.config.rebalance_delay_factor)
     }
 
-    pub(super) fn is_paused(&self, kind: JobKind) -> bool {
+    pub(crate) fn is_paused(&self, kind: JobKind) -> bool {
         self.shards.ring.read().job_settings().of(kind).is_paused
     }
 
-    pub(super) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
+    pub(crate) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
         ring.exchange_peers(self.node, self.members.current().list())
     }
 
     /// Whether a peer is in another zone, and at least a millisecond away.
-    pub(super) fn is_remote(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_remote(&self, peer: NodeId) -> bool {
         self.shards.monitor.ranking.read().is_remote(self.shards.ring.read().layout(), self.node, peer)
     }
 
-    pub(super) fn is_healthy(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_healthy(&self, peer: NodeId) -> bool {
         self.shards.monitor.ranking.read().is_healthy(peer)
     }
 
     /// Fetches the slice clocks of these peers. A peer that does not reply is left out.
-    pub(super) async fn clocks_of(&self, peers: BTreeSet<NodeId>) -> BTreeMap<NodeId, SliceClocks> {
+    pub(crate) async fn clocks_of(&self, peers: BTreeSet<NodeId>) -> BTreeMap<NodeId, SliceClocks> {
         let clocks = peers.into_iter().map(async |peer| {
             let read = self.peers.call(peer, SliceClocksQuery {}).await;
             Some((peer, read.ok()?.into_clocks()))
@@ -140,7 +141,7 @@ impl NodeContext {
     }
 
     /// Saves the store state (rebuild progress and store ages) durably.
-    pub(super) async fn save_store_state(&self) -> Result<(), RequestError> {
+    pub(crate) async fn save_store_state(&self) -> Result<(), RequestError> {
         let saved = self.ring_actor.send(SaveStoreState).await;
         saved.unwrap_or(Err(RequestError::Restarted { node: self.node }))
     }

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
+use cartwheel::anti_entropy::repair::{Ended, PullError};
+use cartwheel::anti_entropy::transfer::PageError;
 use cartwheel::background::Paused;
 use cartwheel::message::client::RequestError;
-use cartwheel::repair::{Ended, PullError};
 use cartwheel::store::DiskUsage;
-use cartwheel::transfer::PageError;
 
 use crate::bridge::CallError;
 
 /// The timeout of a reply: a page of records from a slow disk takes a second.
-pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why an exchange ended early.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ExchangeError {
+pub(crate) enum ExchangeError {
     #[error(transparent)]
     Peer(#[from] CallError),
     /// This node could not read its own trees or records.
@@ -41,17 +41,17 @@ pub(super) enum ExchangeError {
 
 impl ExchangeError {
     /// Whether the cause is a down peer, a nearly full disk or a paused job. These causes are reported elsewhere.
-    pub(super) fn is_outage(&self) -> bool {
+    pub(crate) fn is_outage(&self) -> bool {
         matches!(self, Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_) | Self::Paused(_) | Self::Outdated)
     }
 
     /// Whether the error aborts the whole exchange.
-    pub(super) fn is_final(&self) -> bool {
+    pub(crate) fn is_final(&self) -> bool {
         self.is_outage() || matches!(self, Self::Pull(PullError::Reopened))
     }
 
     /// The outcome of the step that failed with this error.
-    pub(super) fn as_end(&self) -> Ended {
+    pub(crate) fn as_end(&self) -> Ended {
         match self {
             Self::Peer(CallError::TimedOut { .. } | CallError::Refused(RequestError::TimedOut { .. })) => {
                 Ended::TimedOut

@@ -5,34 +5,36 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::background::Delivered;
+use cartwheel::consensus::messages::transaction::{IntentOwner, KeyAddress, TransactionRecord};
 use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::transaction::UnresolvedTransaction;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{Get, Part, QuorumOptions};
-use cartwheel::message::layout::LayoutPull;
-use cartwheel::message::transaction::{IntentOwner, KeyAddress, TransactionRecord};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{Action, Command, Delivery, ReplicaError};
+use cartwheel::replica::{Action, Command, Delivery};
 use cartwheel::ring::Target;
+use cartwheel::ring::messages::LayoutPull;
+use cartwheel::store::ReplicaError;
 use cartwheel::store::{Durability, HintKey, StoredKey};
-use cartwheel::transaction::UnresolvedTransaction;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
 use super::exchange_error::REPLY_TIMEOUT;
 use crate::cluster::AskForBuckets;
+use crate::coordination::Resolve;
 use crate::frames::ReplyTo;
-use crate::shard::{Requester, Resolve};
+use crate::replica::Requester;
 
 /// The most concurrent actions on local records: less than half of a shard's limit of concurrent disk loads.
 const ACTIONS_AT_ONCE: usize = 200;
 
 #[derive(Clone, Copy)]
-pub(super) struct LocalRecords<'a>(pub(super) &'a NodeContext);
+pub(crate) struct LocalRecords<'a>(pub(crate) &'a NodeContext);
 
 impl LocalRecords<'_> {
     /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number of
     /// successful actions.
-    pub(super) async fn execute(self, actions: Vec<(Target, Action)>) -> u32 {
+    pub(crate) async fn execute(self, actions: Vec<(Target, Action)>) -> u32 {
         let (mut actions, mut succeeded) = (actions.into_iter(), 0);
         loop {
             let next: Vec<_> = actions.by_ref().take(ACTIONS_AT_ONCE).collect();
@@ -74,7 +76,7 @@ impl LocalRecords<'_> {
 
     /// Reads a register as a client does, which makes its proposer delete an expired value, or have an intent resolved. An
     /// unfinished transaction record goes to the resolver.
-    pub(super) async fn touch(self, Target { bucket, key, .. }: &Target) {
+    pub(crate) async fn touch(self, Target { bucket, key, .. }: &Target) {
         let (shards, is_record) = (&self.0.shards, bucket.holds_transactions());
         let get = Get {
             bucket: bucket.name.clone(),
@@ -107,7 +109,7 @@ impl LocalRecords<'_> {
     }
 
     /// Locates a stored key; `None` unless the key is valid, and this node knows its bucket and owns the key.
-    pub(super) fn target(self, key: Bytes) -> Option<Target> {
+    pub(crate) fn target(self, key: Bytes) -> Option<Target> {
         let key = StoredKey::parse(key).ok()?;
         let ring = self.0.ring();
         let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
@@ -115,7 +117,7 @@ impl LocalRecords<'_> {
     }
 
     /// Discards those of these records that belong to deleted buckets.
-    pub(super) async fn discard_deleted(self, records: &[(Bytes, Bytes)]) -> Delivered {
+    pub(crate) async fn discard_deleted(self, records: &[(Bytes, Bytes)]) -> Delivered {
         let ring = self.0.ring();
         if ring.last_deleted().is_none() {
             return Delivered::default();
@@ -125,7 +127,7 @@ impl LocalRecords<'_> {
     }
 
     /// Discards the records of some keys of deleted buckets.
-    pub(super) async fn discard(self, keys: Vec<StoredKey>) -> Delivered {
+    pub(crate) async fn discard(self, keys: Vec<StoredKey>) -> Delivered {
         let actions: Vec<_> =
             keys.into_iter().filter_map(|key| Some((self.local_target(key)?, Action::Discard))).collect();
         let tried = u32::try_from(actions.len()).unwrap_or(u32::MAX);
@@ -133,7 +135,7 @@ impl LocalRecords<'_> {
     }
 
     /// Discards a hinted record of a deleted bucket, and then its hint. Returns whether both are gone.
-    pub(super) async fn discard_hinted(self, HintKey { owner, key }: HintKey) -> bool {
+    pub(crate) async fn discard_hinted(self, HintKey { owner, key }: HintKey) -> bool {
         let delivery =
             Delivery { record: Bytes::new(), held_by: vec![owner], missed_by: Vec::new(), on_fallback: false };
         let actions = [Action::Discard, Action::Delivered(Box::new(delivery))];
@@ -143,7 +145,7 @@ impl LocalRecords<'_> {
 
     /// The target of an action on a local record, also of a slice that this node does not own. The record of a deleted
     /// bucket borrows the policy of another bucket.
-    pub(super) fn local_target(self, key: StoredKey) -> Option<Target> {
+    pub(crate) fn local_target(self, key: StoredKey) -> Option<Target> {
         let ring = self.0.ring();
         let bucket = ring.bucket_of(key.bucket()).or_else(|| ring.buckets().next())?;
         Some(Target { stored: key.clone(), ..ring.target(bucket, &key.key()) })
@@ -151,7 +153,7 @@ impl LocalRecords<'_> {
 
     /// Those of these buckets whose records no client can ever read: deleted buckets, and buckets that neither a
     /// majority of the members nor the `sender` of the records knows.
-    pub(super) async fn gone(
+    pub(crate) async fn gone(
         self,
         buckets: impl Iterator<Item = BucketId>,
         sender: Option<NodeId>,

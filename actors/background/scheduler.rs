@@ -13,7 +13,7 @@ use crate::runtime::{StoreRebuild, post};
 use crate::shard::ShardDispatcher;
 
 /// The polling interval of a job that waits for `jobs resume`.
-pub(super) const RESUME_POLL: Duration = Duration::from_millis(500);
+pub(crate) const RESUME_POLL: Duration = Duration::from_millis(500);
 
 type Waiter = oneshot::Sender<Result<Permit, Paused>>;
 

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::config::Config;
+use cartwheel::consensus::messages::transaction::AttemptProbe;
+use cartwheel::feed::messages::ChangesRead;
 use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::gossip::membership::PeerAddresses;
+use cartwheel::gossip::messages::clock::ClockQuery;
+use cartwheel::gossip::messages::probe::Probe;
 use cartwheel::limits::{
     BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX, QUERY_CREDITS, RELAY_CREDITS,
 };
-use cartwheel::membership::PeerAddresses;
-use cartwheel::message::clock::ClockQuery;
-use cartwheel::message::feed::ChangesRead;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
-use cartwheel::message::probe::Probe;
-use cartwheel::message::query::ReplicaQuery;
-use cartwheel::message::replica::RelayedRecords;
-use cartwheel::message::transaction::AttemptProbe;
 use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
+use cartwheel::replica::messages::RelayedRecords;
+use cartwheel::replica::query_messages::ReplicaQuery;
 use tokio::sync::{Notify, oneshot};
 
 use super::call_error::CallError;

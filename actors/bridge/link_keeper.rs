@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
-use cartwheel::membership::{Gossip, MemberList, NamedBySeeds, linked_peers};
+use cartwheel::gossip::membership::{Gossip, MemberList, NamedBySeeds, linked_peers};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;

@@ -1,9 +1,9 @@
 //! Events of a link, for the coordinators that use the link.
 
 use actix::Message;
-use cartwheel::message::register::AcceptorReplies;
-use cartwheel::message::replica::{Forwarded, ReplicaGot, ReplicaStored};
+use cartwheel::consensus::messages::register::AcceptorReplies;
 use cartwheel::node::{NodeId, OperationId};
+use cartwheel::replica::messages::{Forwarded, ReplicaGot, ReplicaStored};
 
 /// A reply from a peer, or a state change of its link.
 #[derive(Message)]

@@ -143,8 +143,8 @@ impl Links {
 mod tests {
     use std::future::pending;
 
+    use cartwheel::gossip::messages::clock::{ClockQuery, ClockReading};
     use cartwheel::message::client::RequestError;
-    use cartwheel::message::clock::{ClockQuery, ClockReading};
 
     use super::*;
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use bytes::Bytes;
-use cartwheel::auth::Authority;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message, decode, decode_exact, encode, encode_as};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Authority;
 use futures::future::LocalBoxFuture;
 
 use super::call_error::CallError;

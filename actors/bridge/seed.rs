@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Cluster, ClusterDescription, RequestError};
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};

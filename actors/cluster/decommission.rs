@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use cartwheel::message::membership::MembersPull;
+use cartwheel::gossip::messages::membership::MembersPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use super::members::Members;
 use crate::bridge::Peers;
+use crate::gossip::members::Members;
 use crate::runtime::Snapshot;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);

@@ -9,9 +9,9 @@ use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 
-use super::members::Members;
-use super::refused_store::StoreRefusal;
 use crate::bridge::OnForceRemoved;
+use crate::gossip::members::Members;
+use crate::ring::refused_store::StoreRefusal;
 use crate::runtime::{Snapshot, StoreRebuild};
 
 /// Shuts the node down once a peer reports that the node was force-removed.

@@ -17,9 +17,9 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
 use super::Phases;
-use super::layout_transfer::pull_layout;
-use super::ring::{Follow, PeerHasVersion1, RingActor};
 use crate::bridge::{CallError, PeerUp, Peers};
+use crate::ring::actor::{Follow, PeerHasVersion1, RingActor};
+use crate::ring::layout_transfer::pull_layout;
 use crate::runtime::Snapshot;
 
 /// The delay between two requests to one peer.

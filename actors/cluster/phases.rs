@@ -11,20 +11,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
-use cartwheel::cluster::{ChangeVote, LayoutProgress, Reports};
-use cartwheel::layout::{LayoutState, Phase, View};
-use cartwheel::membership::Gossip;
+use cartwheel::cluster::Rebalance;
+use cartwheel::cluster::{ChangeVote, Reports};
+use cartwheel::gossip::membership::Gossip;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use cartwheel::transfer::Rebalance;
+use cartwheel::ring::layout::LayoutProgress;
+use cartwheel::ring::layout::{LayoutState, Phase, View};
 use futures::future::select_all;
 
-use super::gossip::Report;
-use super::layout_transfer::pull_layout;
-use super::members::Members;
-use super::ring::{CastVote, Follow, RingActor};
 use crate::bridge::Peers;
+use crate::gossip::actor::Report;
+use crate::gossip::members::Members;
+use crate::ring::actor::{CastVote, Follow, RingActor};
+use crate::ring::layout_transfer::pull_layout;
 use crate::runtime::{Clock, Snapshot, post};
 
 #[derive(Clone)]

@@ -5,8 +5,8 @@ use std::future::pending;
 use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, Supervised};
+use cartwheel::admission::extension::{Declaration, Reach};
 use cartwheel::config::settings_of_extension;
-use cartwheel::extension::{Declaration, Reach};
 use cartwheel::message::client::Role;
 use cartwheel::message::{Kind, Message};
 use cartwheel::util::RestartBudget;

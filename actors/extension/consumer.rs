@@ -11,7 +11,7 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::failpoints::takeover;
 use cartwheel::key::BucketId;
 use cartwheel::limits::N_DEFAULT;

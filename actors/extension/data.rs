@@ -14,7 +14,8 @@ use cartwheel::message::client::{
 };
 use futures::{StreamExt, TryStreamExt};
 
-use crate::server::{Caller, Gateway, KeyCall, stall_for_takeover};
+use crate::auth::Caller;
+use crate::server::{Gateway, KeyCall, stall_for_takeover};
 
 /// Access to the cluster's keys through this node's coordinators, with the same rules, deadlines and errors as for a
 /// client. Clones share the extension's credits. An abandoned request keeps its credit until the request ends.

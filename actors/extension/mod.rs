@@ -27,7 +27,7 @@ mod store;
 mod supervisor;
 
 pub use builder::{Extension, ExtensionBuilder, NoSettings};
-pub use cartwheel::extension::Reach;
+pub use cartwheel::admission::extension::Reach;
 pub use consumer::{Consumed, ConsumedHistory, SHARES};
 pub use data::Data;
 pub(crate) use handle::Environment;

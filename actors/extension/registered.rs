@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::admission::extension::{KindError, Kinds, NameError, check_names};
 use cartwheel::config::{Config, ConfigError};
-use cartwheel::extension::{KindError, Kinds, NameError, check_names};
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-use cartwheel::extension::Quota;
+use cartwheel::admission::extension::Quota;
 use cartwheel::message::client::{ExtensionState, RequestError};
 use cartwheel::node::NodeId;
 use futures::task::AtomicWaker;

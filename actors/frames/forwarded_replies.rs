@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cartwheel::limits::{REPLICA_BATCH_ITEMS_MAX, REPLICA_BATCH_LEN_MAX};
-use cartwheel::message::replica::{Forward, Forwarded, ForwardedItem};
 use cartwheel::message::{Message, encode};
+use cartwheel::replica::messages::{Forward, Forwarded, ForwardedItem};
 
 use super::outbox::Outbox;
 use super::reply_frame;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::admission::usage::Flow;
 use cartwheel::key::BucketId;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, LONG_REPLY_LEN};
 use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
-use cartwheel::message::replica::ForwardedItem;
 use cartwheel::message::{Access, Kind, Message};
 use cartwheel::node::{NodeId, OperationId};
+use cartwheel::replica::messages::ForwardedItem;
 use cartwheel::time::Moment;
-use cartwheel::usage::Flow;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::batch_reply::BatchReply;

@@ -2,27 +2,30 @@
 
 use std::sync::Arc;
 
-use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::coordination::CoordinatorOptions;
-use cartwheel::failure::stall_tolerance;
+use cartwheel::gossip::clock_offset::ClockOffsets;
+use cartwheel::gossip::failure::stall_tolerance;
 use cartwheel::node::ShardId;
 use tokio::sync::oneshot;
 
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
-use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor,
-    backfill_dedup_histories, catch_up, cleanup, compact, expire, publish_sizes, purge_local_removals,
-    purge_tombstones, recover, release_slices, scrub, sweep_deleted_buckets, trim,
-};
+use crate::anti_entropy::{AntiEntropyActor, GcActor, TransferActor, purge_tombstones, recover, release_slices, scrub};
+use crate::background::{JobActor, NodeContext, SchedulerActor};
 use crate::bridge::LinkKeeper;
-use crate::cluster::{
-    ClockWatch, GossipActor, GossipParts, LayoutSyncActor, MonitorActor, MonitorParts, Phases, RingActor,
-};
+use crate::cluster::{LayoutSyncActor, Phases};
+use crate::consensus::{backfill_dedup_histories, catch_up};
+use crate::coordination::transaction::ResolverActor;
+use crate::coordination::{CoordinatorActor, CoordinatorParts, StartNumbers};
+use crate::feed::inherit_log_ends;
+use crate::feed::trim;
+use crate::gossip::{ClockWatch, GossipActor, GossipParts, MonitorActor, MonitorParts};
+use crate::hints::HintStoreActor;
+use crate::maintenance::{cleanup, compact, expire, publish_sizes, purge_local_removals, sweep_deleted_buckets};
+use crate::replica::{ReplicaActor, ReplicaParts};
+use crate::ring::RingActor;
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
-use crate::server::feed::inherit_log_ends;
-use crate::server::transaction::ResolverActor;
-use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
+use crate::shard::ShardStats;
 
 impl NodeParts {
     /// Starts all actors except `ClockWatch`.

@@ -6,6 +6,7 @@
 //! ```
 
 mod actors;
+mod job_routes;
 mod parts;
 mod routes;
 
@@ -15,22 +16,24 @@ use std::time::Duration;
 use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, is_loopback_by_name};
-use cartwheel::layout::LayoutState;
+use cartwheel::consensus::register::Ports;
+use cartwheel::gossip::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
-use cartwheel::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::node::StoreId;
-use cartwheel::register::Ports;
+use cartwheel::ring::layout::LayoutState;
 
 use crate::HostFacts;
 use crate::background::JobActor;
 use crate::bridge::Upkeep;
-use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_refusal};
+use crate::cluster::Decommission;
+use crate::consensus::history::Drainers;
 use crate::extension::{Extension, Registered};
+use crate::feed::Watches;
+use crate::gossip::Members;
+use crate::ring::{SaveStoreState, reason_of_refusal};
 use crate::runtime::read_metadata;
 use crate::runtime::{Listener, Mailbox, Runtime};
-use crate::server::feed::Watches;
-use crate::server::history::Drainers;
 use crate::server::{Drain, Gateway, Stage, accept_frames};
 use crate::shard::ShardDispatcher;
 use crate::supervision::Supervision;

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use cartwheel::cluster::UnsupportedCluster;
+use cartwheel::gossip::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
 use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::EXTENSION_REQUESTS_MAX;
-use cartwheel::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReadPriority, StoreError};
@@ -15,27 +15,26 @@ use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
 use super::{NodeOptions, millis};
-use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor, SchedulerHandle,
-};
+use crate::anti_entropy::{AntiEntropyActor, GcActor};
+use crate::auth::{Authenticator, UserSource};
+use crate::background::{NodeContext, Published, SchedulerActor, SchedulerHandle};
 use crate::bridge::{
     Link, LinkActor, LinkKeeper, LinkOptions, LinkParts, Links, MissingHandler, PeerConnections, PeerIdentity, Peers,
     Seed,
 };
-use crate::cluster::{
-    ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, MonitorActor,
-    MonitorHandle, RingActor, StoreRefusal, first_gossip, first_ring,
-};
+use crate::cluster::{ForceRemoved, KnownBuckets, LayoutSource, LayoutSyncActor};
+use crate::coordination::CoordinatorActor;
+use crate::coordination::transaction::{ResolverActor, Steps};
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Registered};
+use crate::feed::Tails;
 use crate::frames::RelayStore;
+use crate::gossip::{ClusterClock, GossipActor, Members, MonitorActor, MonitorHandle, first_gossip};
+use crate::hints::HintStoreActor;
+use crate::replica::{LargeRecordMap, ReplicaActor};
+use crate::ring::{RingActor, StoreRefusal, first_ring};
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
-use crate::server::feed::Tails;
-use crate::server::transaction::{ResolverActor, Steps};
-use crate::server::{Authenticator, Gateway, NodeStatsSources, Services, UserSource};
-use crate::shard::{
-    BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, RequestLog, ShardDispatcher,
-    UnknownBuckets,
-};
+use crate::server::{Gateway, NodeStatsSources, Services};
+use crate::shard::{BucketMeter, PeerStates, RequestLog, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 
 pub struct Mailboxes {

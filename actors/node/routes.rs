@@ -2,29 +2,31 @@
 
 use std::sync::Arc;
 
+use cartwheel::cluster::health::RedisNotices;
+use cartwheel::cluster::health::shared_settings;
 use cartwheel::counters::OutcomeCounters;
-use cartwheel::health::RedisNotices;
-use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
-use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
 use cartwheel::message::{Path, Permission, TABLE};
+use cartwheel::replica::messages::{HintPull, HintsWaiting, RelayedRecords};
 use futures::FutureExt;
 
 use super::parts::Mailboxes;
 use super::{NodeOptions, millis};
 use crate::admin::survey_routes;
 use crate::admin::{BackupAdmin, LayoutAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes};
+use crate::auth::Authenticator;
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
-use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor, layout_routes};
+use crate::cluster::LayoutSource;
+use crate::consensus::history::Closings;
+use crate::coordination::transaction::{Steps, Transactions};
+use crate::coordination::{Listings, Queries};
 use crate::extension::Registered;
+use crate::feed::{Tails, Watches};
+use crate::gossip::{ClockWatch, ClusterClock, GossipActor, Members};
+use crate::ring::{RingActor, layout_routes};
 use crate::runtime::{SharedStats, TableStats};
-use crate::server::Authenticator;
 use crate::server::Drain;
-use crate::server::feed::{Tails, Watches};
-use crate::server::history::Closings;
-use crate::server::transaction::{Steps, Transactions};
-use crate::server::{Listings, Queries};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -80,8 +82,8 @@ impl Routes<'_> {
         Closings::new(Arc::clone(&self.background), Arc::clone(&self.auth), new_watches()).routes(&mut router);
         let watches = new_watches();
         self.status(&watches).routes(&mut router);
-        crate::server::feed::routes(watches, &mut router);
-        crate::server::history::routes(&self.background, &mut router);
+        crate::feed::routes(watches, &mut router);
+        crate::consensus::history::routes(&self.background, &mut router);
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);
@@ -105,7 +107,7 @@ impl Routes<'_> {
 
     fn background_routes(&self, router: &mut Router) {
         let (node, mailboxes) = (self.identity.node, self.mailboxes);
-        crate::background::routes(&self.background, router);
+        crate::node::job_routes::routes(&self.background, router);
         router.to_actor::<Jobs, _>(node, &mailboxes.scheduler.address());
         router.to_actor::<HintPull, _>(node, &mailboxes.hints.address());
         router.to_actor::<HintsWaiting, _>(node, &mailboxes.hints.address());

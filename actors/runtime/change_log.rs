@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cartwheel::feed::messages::FeedId;
 use cartwheel::feed::{ChangeLog, InheritedEnds, SharedLog};
-use cartwheel::message::feed::FeedId;
 use cartwheel::node::IncarnationId;
 use cartwheel::store::{Family, ReplicaStore, StoreError};
 use tokio::sync::Notify;

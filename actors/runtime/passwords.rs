@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use argon2::password_hash::phc::{self, Output, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version};
-use cartwheel::auth::PasswordHash;
+use cartwheel::cluster::auth::PasswordHash;
 use cartwheel::message::client::Password;
 use tokio::sync::Mutex;
 

@@ -1,7 +1,7 @@
 //! Sends requests until their [`Retries`] have ended.
 
+use cartwheel::coordination::retries::{Attempt, Retries, RetryPolicy, RetryRule};
 use cartwheel::message::client::RequestError;
-use cartwheel::retries::{Attempt, Retries, RetryPolicy, RetryRule};
 use tokio::time::{Instant, sleep};
 
 /// Sends and retries `requests` requests, and returns the last outcome of each. `send` must return one outcome for each

@@ -4,20 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
+use cartwheel::anti_entropy::gc::{CopyCheck, CopyError, Greeting};
+use cartwheel::anti_entropy::repair::Exchanged;
+use cartwheel::anti_entropy::transfer::{Completeness, SliceState, StoreState};
 use cartwheel::background::Compaction;
 use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::gc::{CopyCheck, CopyError, Greeting};
+use cartwheel::gossip::membership::MemberList;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Growth, LayoutState};
-use cartwheel::membership::MemberList;
 use cartwheel::message::client::RebuildStatus;
 use cartwheel::message::hello::RebuildState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
-use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Growth, LayoutState};
 use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
-use cartwheel::transfer::{Completeness, SliceState, StoreState};
 use cartwheel::version::{Generation, GenerationTag};
 
 use super::{Locked, Runtime, Snapshot, read_metadata};

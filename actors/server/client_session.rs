@@ -21,10 +21,10 @@ use super::accept::ConnectionState;
 use super::drain::end_session;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::Services;
+use crate::auth::Caller;
 use crate::frames::{BatchReply, FrameReader, ITEM_LEN, Outbox, ReadError, ReplyTo, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::runtime::Trace;
-use crate::server::Caller;
 use crate::shard::RequestBatch;
 
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;

@@ -8,35 +8,37 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
+use cartwheel::cluster::auth::audited;
+use cartwheel::cluster::health::RedisNotices;
+use cartwheel::cluster::health::reaches_tables;
+use cartwheel::coordination::listing::{cursor_at, hash_after};
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::counters::LatencyCounters;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::health::RedisNotices;
-use cartwheel::health::reaches_tables;
 use cartwheel::key::KeyHash;
-use cartwheel::layout::View;
-use cartwheel::listing::{cursor_at, hash_after};
 use cartwheel::message::client::SlowRequestsDescription;
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::Principal;
+use cartwheel::ring::layout::View;
 use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ConflictRule, Context, ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
+use super::Services;
 use super::key_call::KeyCall;
 use super::readiness::check_ready;
-use super::{AuthStats, Services};
+use crate::auth::AuthStats;
+use crate::auth::Caller;
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
 use crate::runtime::tls::{Security, TlsStats};
 use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot, TableStats, Trace, micros};
-use crate::server::Caller;
 
 #[derive(Clone)]
 pub struct Gateway {
@@ -171,7 +173,7 @@ impl Gateway {
 
     /// Removes what the caller may not see from a reply of any node.
     pub fn redact(&self, caller: &Caller, reply: &mut dyn std::any::Any) {
-        cartwheel::auth::redact(reply, &self.services.shards.ring.read(), caller.principal());
+        cartwheel::cluster::auth::redact(reply, &self.services.shards.ring.read(), caller.principal());
     }
 
     /// The most bytes of a large value in a Redis database; zero unless this node knows that the value may be large.

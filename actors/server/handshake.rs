@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use cartwheel::admission::{
     Admission, ConnectionLimits, HandshakeCheck, ListenerKind, Protocol, admission, read_hello,
 };
-use cartwheel::gc::Greeting;
+use cartwheel::anti_entropy::gc::Greeting;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, CONNECTIONS_CLOSING_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
@@ -25,10 +25,10 @@ use super::drain::stopping;
 use super::peer_session::serve_peer;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse, refuse_protocol, refuse_with};
 use super::services::Services;
+use crate::auth::Caller;
 use crate::frames::{FrameReader, ReadError, reply_frame, send};
 use crate::runtime::tls::{Accepted, Security};
 use crate::runtime::{Listener, Shards, Stream};
-use crate::server::Caller;
 
 /// The timeout for a connection's TLS handshake, `Hello` and login together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

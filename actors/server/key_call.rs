@@ -7,19 +7,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryPolicy};
 use cartwheel::failpoints::{self, PlantedBug, takeover};
 use cartwheel::message::client::{
     ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, MapUpdate, Operation, Part, Put, PutDone,
     QuorumOptions, RequestError, Sibling, Store,
 };
 use cartwheel::node::NodeId;
-use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy};
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use tokio::time::Instant;
 
-use super::{Caller, Gateway};
+use super::Gateway;
+use crate::auth::Caller;
 use crate::runtime::{Reservation, retry};
 
 /// The most rounds of an operation whose key others keep changing.

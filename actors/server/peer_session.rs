@@ -7,17 +7,19 @@ use bytes::Bytes;
 use cartwheel::admission::{ListenerKind, is_shut_out};
 use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 
+use cartwheel::consensus::messages::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
-use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
-use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
-};
 use cartwheel::message::{Message, Path, Sender, decode, encode};
 use cartwheel::node::{IncarnationId, NodeId, OperationId};
-use cartwheel::replica::{Action, Command, RecordReply, ReplicaError};
+use cartwheel::replica::messages::{
+    Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
+};
+use cartwheel::replica::{Action, Command, RecordReply};
 use cartwheel::ring::{Ring, Target};
+use cartwheel::store::Address;
 use cartwheel::store::Durability;
+use cartwheel::store::ReplicaError;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::Semaphore;
 
@@ -27,8 +29,9 @@ use super::relay_fetches::fetch_relayed;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
 use crate::bridge::{CALL_CREDITS, Upkeep, class_of};
 use crate::frames::{FrameReader, Outbox, Reference, ReplyTo, decompress, reply_frame, write_out};
+use crate::replica::Requester;
 use crate::runtime::Stream;
-use crate::shard::{CommandBatch, RequestBatch, Requester};
+use crate::shard::{CommandBatch, RequestBatch};
 
 /// Serves a peer after the handshake, until the connection ends.
 pub async fn serve_peer(

@@ -1,6 +1,6 @@
 //! Gathers the facts for a node's [`Readiness`].
 
-use cartwheel::health::Readiness;
+use cartwheel::cluster::health::Readiness;
 
 use super::services::Services;
 

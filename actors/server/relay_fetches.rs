@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::replica::RelayedRecords;
 use cartwheel::node::NodeId;
+use cartwheel::replica::messages::RelayedRecords;
 use futures::future::join_all;
 
 use super::services::Services;

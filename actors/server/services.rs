@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use actix::Addr;
 use bytes::Bytes;
-use cartwheel::auth::Authority;
-use cartwheel::auth::{audited, bucket_of};
-use cartwheel::extension::Kinds;
+use cartwheel::admission::extension::Kinds;
+use cartwheel::cluster::auth::{audited, bucket_of};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX, WATCH_BYTES_MAX};
 use cartwheel::message::client::{AskExtension, GetSnapshot, HistoryRead, Transact};
@@ -16,17 +15,20 @@ use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestE
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message, decode_exact, encode_as};
 use cartwheel::node::NodeId;
-use cartwheel::replica::ReplicaError;
+use cartwheel::ring::layout::Authority;
+use cartwheel::store::ReplicaError;
 use cartwheel::time::WallTime;
 use cartwheel::version::ContextSecret;
 
 use super::drain::Drain;
+use crate::auth::{Authenticator, Caller};
 use crate::bridge::Envelope;
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers, Router};
-use crate::cluster::{ClusterClock, LayoutSyncActor, Members, StoreRefusal, SyncBuckets};
+use crate::cluster::{LayoutSyncActor, SyncBuckets};
+use crate::gossip::{ClusterClock, Members};
+use crate::ring::StoreRefusal;
 use crate::runtime::tls::{Accepted, Tls};
 use crate::runtime::{StoreRebuild, Stream, micros, post};
-use crate::server::{Authenticator, Caller};
 use crate::shard::ShardDispatcher;
 
 pub struct Services {
@@ -54,11 +56,11 @@ pub struct Services {
     pub links: Links,
     pub peer_connections: Arc<PeerConnections>,
     pub connections_max: u32,
-    pub redis: Arc<crate::runtime::SharedStats<cartwheel::health::RedisNotices>>,
+    pub redis: Arc<crate::runtime::SharedStats<cartwheel::cluster::health::RedisNotices>>,
     pub tables: Arc<crate::runtime::SharedStats<crate::runtime::TableStats>>,
     pub scheduler: crate::background::SchedulerHandle,
-    pub transactions: Arc<super::transaction::Transactions>,
-    pub queries: Arc<super::Queries>,
+    pub transactions: Arc<crate::coordination::transaction::Transactions>,
+    pub queries: Arc<crate::coordination::Queries>,
 }
 
 impl Services {

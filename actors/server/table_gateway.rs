@@ -3,18 +3,20 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use cartwheel::auth::{Authority, Principal};
+use cartwheel::admission::usage::Holder;
 use cartwheel::background::{JobProgress, Paused};
 use cartwheel::bucket::Bucket;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, Queried, Query, RequestError, Transact};
 use cartwheel::ring::Ring;
-use cartwheel::usage::Holder;
+use cartwheel::ring::layout::{Authority, Principal};
 
-use super::{Caller, Gateway, QuerySource, TransactionOutcome};
+use super::Gateway;
+use crate::auth::Caller;
 use crate::background::Permit;
 use crate::bridge::Envelope;
+use crate::coordination::{QuerySource, TransactionOutcome};
 use crate::runtime::{Account, SharedStats, TableStats, micros};
 
 impl Gateway {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use cartwheel::admission::usage::{HotKeySketch, LargestKeys, RateLimiter};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::key::{BucketId, SORT_KEY_SEPARATOR};
@@ -11,7 +12,6 @@ use cartwheel::message::client::{BucketSize, BucketUsage, ErrorKind, HotKeys, Ho
 use cartwheel::node::ShardId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::usage::{HotKeySketch, LargestKeys, RateLimiter};
 use tokio::time::{Instant, sleep};
 
 use super::RequestLog;
@@ -47,7 +47,7 @@ impl BucketMeter {
         Self { sizes: Snapshot::default(), log, largest: Snapshot::default(), limiters: Locked::default(), shards }
     }
 
-    pub(super) fn count(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) {
+    pub(crate) fn count(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) {
         self.shards[shard.index()].lock().count(bucket, request.key(), request.is_write());
     }
 
@@ -67,7 +67,7 @@ impl BucketMeter {
         self.limiters.lock().entry(bucket.id).or_default().admit(bucket, tokens, now)
     }
 
-    pub(super) fn count_error(&self, shard: ShardId, bucket: BucketId, error: &RequestError) {
+    pub(crate) fn count_error(&self, shard: ShardId, bucket: BucketId, error: &RequestError) {
         if let Some(usage) = self.shards[shard.index()].lock().buckets.get_mut(&bucket) {
             usage.errors += u64::from(error.kind() != ErrorKind::Conflict);
             usage.rate_limited += u64::from(matches!(error, RequestError::RateLimited { .. }));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::{Addr, Recipient};
 use arc_swap::Guard;
+use cartwheel::admission::usage::ExpectedLen;
 use cartwheel::background::ClientLoad;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest, Missed, time_to_answer};
@@ -16,18 +17,17 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Command;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
-use cartwheel::usage::ExpectedLen;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::ReplicaState;
 use super::bucket_meter::BucketMeter;
-use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests, Resolve};
-use super::large_records::{LargeRecordMap, send_once_reserved};
-use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
-use crate::cluster::MonitorHandle;
+use crate::coordination::actor::{CoordinatorActor, HandOff, RepairLocal, Requests, Resolve};
 use crate::frames::{RelayStore, ReplyTo};
+use crate::gossip::MonitorHandle;
+use crate::replica::actor::{Commands, ReplicaActor, Requester};
+use crate::replica::large_records::{LargeRecordMap, send_once_reserved};
 use crate::runtime::{Clock, Reservation, SharedStats, Snapshot, post};
 
 /// The shards of a node, as connections and extensions reach them.

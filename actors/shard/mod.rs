@@ -1,25 +1,13 @@
-//! One shard: its coordinator, its replica, and the dispatch of messages to both.
+//! The dispatch of messages to the coordinator and the replica of each shard, and what the two share.
 
-mod bucket_meter;
-mod coordinator;
-mod dispatcher;
-mod large_records;
-mod peer_batches;
-mod replica;
-mod replica_replies;
-mod replica_slices;
+pub(crate) mod bucket_meter;
+pub(crate) mod dispatcher;
 mod request_log;
-mod stats;
+pub(crate) mod stats;
 mod unknown_buckets;
 
 pub use bucket_meter::BucketMeter;
-pub use coordinator::StartNumbers;
-pub use coordinator::{CoordinatorActor, CoordinatorParts, Resolve};
 pub use dispatcher::{CommandBatch, RequestBatch, ShardDispatcher};
-pub use large_records::LargeRecordMap;
-pub use replica::{ReplicaActor, ReplicaParts, Requester};
-pub(crate) use replica_slices::AtReplica;
-pub use replica_slices::{JoinClocks, RemoveDirtySlices};
 pub use request_log::RequestLog;
 pub use stats::PeerStates;
 pub use stats::ReplicaState;

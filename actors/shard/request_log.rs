@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::admission::usage::{Identities, SlowLog};
 use cartwheel::counters::LatencyCounters;
 use cartwheel::limits::BUCKET_NAME_LEN_MAX;
 use cartwheel::message::client::{SlowRequest, SlowRequestsDescription};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::usage::{Identities, SlowLog};
 
 use crate::runtime::{Account, Clock, Locked, Snapshot, Traced};
 
@@ -57,7 +57,7 @@ impl RequestLog {
         }
     }
 
-    /// With all keys and users: see [`cartwheel::auth::redact`].
+    /// With all keys and users: see [`cartwheel::cluster::auth::redact`].
     pub(crate) fn describe(&self, now: Moment) -> SlowRequestsDescription {
         let slow_after_ms = self.slow_after.as_millis() as u64;
         let mut requests = Vec::new();

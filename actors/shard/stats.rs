@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cartwheel::coordination::Coordinator;
 use cartwheel::counters::{CoordinatorCounters, ReplicaCounters};
-use cartwheel::failure::{Health, Overview};
+use cartwheel::gossip::failure::{Health, Overview};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Replica;
 use cartwheel::time::Moment;
@@ -78,12 +78,12 @@ pub struct ReplicaState {
     origin: AtomicU64,
     has_unwritten: AtomicBool,
     /// Backpressure for the coordinator, on which no safety depends.
-    pub(super) is_saturated: AtomicBool,
-    pub(super) completed_loads: AtomicU64,
+    pub(crate) is_saturated: AtomicBool,
+    pub(crate) completed_loads: AtomicU64,
 }
 
 impl ReplicaState {
-    pub(super) fn publish(&self, origin: Origin, has_unwritten: bool) {
+    pub(crate) fn publish(&self, origin: Origin, has_unwritten: bool) {
         self.origin.store(origin.0, Ordering::SeqCst);
         self.has_unwritten.store(has_unwritten, Ordering::SeqCst);
     }

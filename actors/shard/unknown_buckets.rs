@@ -12,8 +12,8 @@ use cartwheel::node::ShardId;
 use cartwheel::ring::Ring;
 use tokio::sync::Semaphore;
 
-use super::coordinator::{CoordinatorActor, Requests};
 use crate::cluster::KnownBuckets;
+use crate::coordination::actor::{CoordinatorActor, Requests};
 use crate::frames::ReplyTo;
 use crate::runtime::{Clock, post};
 
@@ -75,9 +75,9 @@ mod tests {
     use bytes::Bytes;
     use cartwheel::bucket::Bucket;
     use cartwheel::coordination::KeyRequest;
-    use cartwheel::layout::Layout;
     use cartwheel::message::client::{ClientReply, Get, QuorumOptions};
     use cartwheel::node::NodeId;
+    use cartwheel::ring::layout::Layout;
     use tokio::sync::oneshot;
 
     use super::*;

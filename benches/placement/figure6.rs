@@ -2,7 +2,7 @@
 //! has 20 % of them at an eighth of its peak and 10 % near the peak, and says why: at low load fewer keys are
 //! popular. Its traffic is not known, so this has keys of three skews.
 
-use cartwheel::layout::claim::ClaimError;
+use cartwheel::ring::layout::claim::ClaimError;
 
 use crate::random::Random;
 use crate::strategies::{self, OWNERS, Range};

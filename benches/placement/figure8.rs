@@ -1,7 +1,7 @@
 //! Figure 8 of the paper: how evenly 30 nodes are loaded, by the size of the membership data that every node
 //! has to know. All keys are asked for alike, so that only the placement counts.
 
-use cartwheel::layout::claim::ClaimError;
+use cartwheel::ring::layout::claim::ClaimError;
 
 use crate::random::Random;
 use crate::strategies::{self, OWNERS, Range};

@@ -2,8 +2,8 @@
 
 use std::iter;
 
-use cartwheel::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 
 use crate::random::Random;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket as Policy;
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel_client::RequestCounts;
 use serde::Serialize;
 

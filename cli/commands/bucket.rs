@@ -6,7 +6,7 @@ use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::client::{BucketChange, BucketEdit, HistoryClose};
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::table::{IndexProjection, KeySchema};
 use cartwheel::units::{self, BadUnit};
 use cartwheel::version::ConflictRule;
@@ -435,7 +435,7 @@ async fn warn_of_needed_nodes(client: &Client, bucket: &Policy) {
     let Ok(ring) = client.ring().await else {
         return;
     };
-    let needed = cartwheel::health::needed_nodes(&ring, bucket).len();
+    let needed = cartwheel::cluster::health::needed_nodes(&ring, bucket).len();
     let members = ring.members.len();
     if needed > 0 && members >= 3 {
         crate::output::note(&crate::output::wrapped(&format!(

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use cartwheel::auth::node_of;
 use cartwheel::bucket::is_plain_name;
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::node_of;
 use clap::{Args, Subcommand, ValueHint};
 
 use super::cluster::node;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::message::client::HistoryClose;
 use cartwheel_client::{Bytes, Change, ChangeCause, Value};
 use clap::Args;

@@ -10,8 +10,8 @@ mod reidentify;
 use std::fmt::Display;
 use std::num::ParseIntError;
 
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::keyspace::Replication;
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, ClusterMember, KeyspaceDescription, MemberChange, StagedChange};
 use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::node::NodeId;

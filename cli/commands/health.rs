@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::health::{Health as ClusterHealth, HealthReport, Verdict};
+use cartwheel::cluster::health::{Health as ClusterHealth, HealthReport, Verdict};
 use cartwheel::node::NodeId;
 use clap::Args;
 

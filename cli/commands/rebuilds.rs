@@ -1,6 +1,6 @@
 //! Finds the rebuilding nodes that caused a refused read. The error names no nodes, so all members are asked.
 
-use cartwheel::health::Cause;
+use cartwheel::cluster::health::Cause;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Attempt, AttemptError};
 

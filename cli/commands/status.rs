@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cartwheel::failure::{PeerState, Sickness};
-use cartwheel::health::{Cause, Health};
+use cartwheel::cluster::health::{Cause, Health};
+use cartwheel::gossip::failure::{PeerState, Sickness};
 use cartwheel::message::client::{
     ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, RebuildStatus, ShardStatus, StatusDescription,
 };

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::auth::check_not_of_nodes;
 use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::cluster::auth::check_not_of_nodes;
 use cartwheel::message::Message;
 use cartwheel::message::client::{ErrorKind, Put, RequestError};
 use cartwheel::table::KeySchema;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{HistoryClosed, RequestError};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cartwheel::merkle::LEAVES;
+use cartwheel::anti_entropy::merkle::LEAVES;
 use serde::{Deserialize, Serialize};
 
 const LEN: usize = LEAVES as usize / 8;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::key::PartitionId;
-use cartwheel::layout::Phase;
 use cartwheel::message::client::StatusDescription;
 use cartwheel::message::client::{ExportedMetadata, MetadataExport, RingDescription, SliceLeaves};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Phase;
 use cartwheel::store::SliceId;
 use cartwheel_client::Client;
 use cartwheel_client::ClientBuilder;

@@ -9,8 +9,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+use cartwheel::anti_entropy::merkle::Sum;
 use cartwheel::bucket::Bucket;
-use cartwheel::merkle::Sum;
 use cartwheel::message::client::{MetadataExport, RestoreBegin, RestoreEnd};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;

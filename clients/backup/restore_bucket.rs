@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::leaf_of;
 use cartwheel::bucket::{Bucket, ValueType};
-use cartwheel::crdt::{counter, map};
+use cartwheel::consensus::messages::transaction::{KeyAddress, TransactionRecord};
+use cartwheel::consensus::register::UnresolvedWrite;
 use cartwheel::key::{BucketId, KeyHash};
-use cartwheel::merkle::leaf_of;
-use cartwheel::message::transaction::{KeyAddress, TransactionRecord};
-use cartwheel::register::UnresolvedWrite;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
 use cartwheel::version::Record;
+use cartwheel::version::crdt::{counter, map};
 use futures::TryStreamExt;
 
 use crate::bucket_writer::{BucketWriter, KeyWrite};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ChangeCause, ClosedHistory, HistoryRead};
 use cartwheel_client::Error;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use cartwheel::anti_entropy::merkle::{LEAVES, Sum};
 use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::merkle::{LEAVES, Sum};
 use cartwheel::store::SliceId;
 use serde::{Deserialize, Serialize};
 

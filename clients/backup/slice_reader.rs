@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::{Fingerprint, LEAVES, RecentChanges, Sum, leaf_of};
+use cartwheel::anti_entropy::transfer::Page;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
 use cartwheel::limits::{KEYS_PER_READ_MAX, RANGE_BYTES_MAX};
-use cartwheel::merkle::{Fingerprint, LEAVES, RecentChanges, Sum, leaf_of};
 use cartwheel::message::client::{KeyLogRead, SliceLeaves, SliceRead};
 use cartwheel::node::NodeId;
 use cartwheel::store::{SliceId, StoredKey};
-use cartwheel::transfer::Page;
 use cartwheel::version::{Digest, Record};
 use cartwheel_client::Client;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cartwheel::merkle::leaf_of;
+use cartwheel::anti_entropy::merkle::leaf_of;
+use cartwheel::anti_entropy::transfer::Page;
 use cartwheel::store::StoredKey;
-use cartwheel::transfer::Page;
 use cartwheel::version::Record;
 use xxhash_rust::xxh3::xxh3_128;
 

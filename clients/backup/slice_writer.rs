@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
+use cartwheel::anti_entropy::transfer::Page;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::KeyHash;
-use cartwheel::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
 use cartwheel::message::Message;
 use cartwheel::message::client::{ErrorKind, RecordMerge, RequestError, SliceLeaves, SliceWrite};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::WallTime;
-use cartwheel::transfer::Page;
 use cartwheel::version::{Dot, Generation, Origin, Record};
 use cartwheel_client::Client;
 use futures::future::try_join_all;

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use cartwheel::merkle::LEAVES;
+use cartwheel::anti_entropy::merkle::LEAVES;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 

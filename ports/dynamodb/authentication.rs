@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cartwheel::auth::Principal;
+use cartwheel::ring::layout::Principal;
 use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use cartwheel_dynamodb_api::{Error, ErrorName};

@@ -1,6 +1,6 @@
 //! The errors of a cluster under DynamoDB's names, by which an SDK decides whether to retry.
 
-use cartwheel::listing::CursorError;
+use cartwheel::coordination::listing::CursorError;
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel_dynamodb_api::{Error, ErrorName};
 

@@ -1,7 +1,7 @@
 //! The history of a table, for its stream and its point-in-time recovery.
 
 use bytes::Bytes;
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{HistoryClose, HistoryRead, RequestError};
 use cartwheel_dynamodb_api::{Changes, ClosedLog, Error, ErrorName, Position, Table};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::auth::Principal;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::ring::layout::Principal;
 use cartwheel::version::RequestId;
 use hyper::HeaderMap;
 use xxhash_rust::xxh3::xxh3_128;

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ErrorKind, RequestError};
-use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 
 pub const POLICY: RetryPolicy =
     RetryPolicy { time_limit: Duration::from_secs(5), backoff_max: Duration::from_millis(200) };
@@ -57,7 +57,7 @@ fn exception(error: &RequestError) -> RetryOverride {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel::retries::Retries;
+    use cartwheel::coordination::retries::Retries;
 
     use super::*;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::message::client::Sibling;
-use cartwheel::register::{
+use cartwheel::consensus::register::{
     Applied, EntryChanges, ItemReply, Payload, PortRules, PortWrite, Verdict, WriteTime, WriteUse,
 };
+use cartwheel::message::client::Sibling;
 use cartwheel::table::TableSchema;
 use cartwheel::time::WallTime;
 use cartwheel_items::{Effect, Item, ItemWrite, Value, WriteOutcome, check_item, decode_item, encode_item};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::retries::{Attempt, AttemptKind};
 use cartwheel::message::Message;
 use cartwheel::message::client::{ClientReply, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned};
-use cartwheel::retries::{Attempt, AttemptKind};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::{Reservation, retry, retry_all};
 use cartwheel_actors::{Caller, Gateway};

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::consensus::register::{EntryChanges, ItemReply};
 use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::transaction::Plan;
 use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_BYTES_MAX;
 use cartwheel::message::client::{
     ClientReply, ErrorKind, ItemAction, Operation, Put, RequestError, Transact, TransactItem,
 };
-use cartwheel::register::{EntryChanges, ItemReply};
-use cartwheel::transaction::Plan;
 use cartwheel::version::RequestId;
 use cartwheel_actors::TransactionOutcome;
 use cartwheel_actors::runtime::retry;

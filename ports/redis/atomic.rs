@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryRule};
 use cartwheel::limits::TRANSACTION_BYTES_MAX;
 use cartwheel::message::client::{BucketKey, GetSnapshot, PlannedUpdate, RequestError, Transact, TransactItem};
 use cartwheel::message::{Access, Message};
-use cartwheel::retries::{Idempotency, RetryOverride, RetryRule};
 use cartwheel::time::Moment;
 use cartwheel_actors::runtime::retry;
 use cartwheel_redis::group_commit::{GroupCommit, Origin, Report, Step, StepOutcome};

@@ -13,14 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::admission::usage::{ExpectedLen, Piece, Pieces};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{RedisDatabase, default_database};
 use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::retries::Attempt;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{Expiry, Get, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message};
-use cartwheel::retries::Attempt;
-use cartwheel::usage::{ExpectedLen, Piece, Pieces};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::{Reservation, retry_all};
 use cartwheel_actors::{Caller, Gateway};

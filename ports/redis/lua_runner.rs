@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cartwheel::auth::Principal;
-use cartwheel::register::PortRules;
+use cartwheel::consensus::register::PortRules;
+use cartwheel::ring::layout::Principal;
 use cartwheel_actors::runtime::{Clock, Locked, Shards};
 use cartwheel_lua::LuaInterpreter;
 use cartwheel_redis::{Admission, CommandRules, Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};

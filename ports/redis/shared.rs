@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard};
 
 use cartwheel::bucket::SCRIPTS_BUCKET;
 use cartwheel::config::RedisSection;
-use cartwheel::transaction::Plan;
+use cartwheel::coordination::transaction::Plan;
 use cartwheel_actors::Gateway;
 use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{Clock, Locked};

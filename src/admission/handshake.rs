@@ -2,14 +2,14 @@
 
 use crate::failpoints::{self, PlantedBug};
 use crate::fixed_settings::FixedSettings;
-use crate::layout::Layout;
+use crate::gossip::membership::MemberList;
 use crate::limits::CLIENT_NAME_LEN_MAX;
-use crate::membership::MemberList;
 use crate::message::client::RequestError;
 use crate::message::frame::{Flags, Frame};
 use crate::message::hello::{Hello, PeerKind, VersionRange};
 use crate::message::{Message, decode};
 use crate::node::{ClusterId, IncarnationId, NodeId};
+use crate::ring::layout::Layout;
 
 /// One of a node's two listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,12 +183,12 @@ mod tests {
 
     use super::*;
     use crate::fixed_settings::SettingConflict;
-    use crate::layout::{Epoch, LayoutMember, LayoutState, Lineage, Phase};
-    use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
+    use crate::gossip::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::message::client::Status;
     use crate::message::encode;
     use crate::message::hello::{PROTOCOL_VERSIONS, RebuildState};
     use crate::node::{IncarnationId, StoreId};
+    use crate::ring::layout::{Epoch, LayoutMember, LayoutState, Lineage, Phase};
     use crate::version::SecretDigest;
 
     fn settings() -> FixedSettings {

@@ -2,8 +2,10 @@
 //! close for a new client.
 
 mod connections;
+pub mod extension;
 mod file_budget;
 mod handshake;
+pub mod usage;
 mod wrong_port;
 
 pub use connections::ClientAddress;

@@ -1,13 +1,9 @@
 //! One kind of job as the scheduler sees it: its throttle, its rate limit and its progress.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::{ClientLoad, Rate, StepReport, Throttle};
-use crate::message::client::{JobChange, JobKind, JobsChange};
 use crate::time::Moment;
 
 /// After a job is idle for this long, its throttle resets and assumes client load until it measures otherwise.
@@ -96,39 +92,5 @@ impl Job {
         let left = self.progress.total.checked_sub(self.progress.done)?;
         let eta = (left * 1000).checked_div(self.records.per_second(now));
         eta.filter(|_| left > 0)
-    }
-}
-/// The settings by kind of job. A kind with the default settings has no entry.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobSettings(BTreeMap<JobKind, JobSetting>);
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobSetting {
-    pub is_paused: bool,
-    /// The rate limit of the job on each node, in bytes per second.
-    pub limit: Option<NonZeroU64>,
-}
-
-impl JobSettings {
-    pub fn of(&self, kind: JobKind) -> JobSetting {
-        self.0.get(&kind).copied().unwrap_or_default()
-    }
-
-    pub fn paused(&self) -> impl Iterator<Item = JobKind> {
-        self.0.iter().filter(|(_, setting)| setting.is_paused).map(|(kind, _)| *kind)
-    }
-
-    #[must_use]
-    pub fn changed(&self, JobsChange { kind, change, .. }: JobsChange) -> Self {
-        let (mut all, mut setting) = (self.0.clone(), self.of(kind));
-        match change {
-            JobChange::Pause => setting.is_paused = true,
-            JobChange::Resume => setting.is_paused = false,
-            JobChange::Throttle(limit) => setting.limit = Some(limit),
-            JobChange::Unthrottle => setting.limit = None,
-        }
-        all.insert(kind, setting);
-        all.retain(|_, setting| *setting != JobSetting::default());
-        Self(all)
     }
 }

@@ -14,7 +14,6 @@ pub use concurrency::RemoteLoad;
 pub use concurrency::{ClientLoad, ConcurrencyLimit, Delivered};
 pub use expiry_scan::{ExpiryEntries, ExpiryScan};
 pub use job::JobProgress;
-pub use job::{JobSetting, JobSettings};
 pub use rate::Rate;
 pub use removal_scan::{Confirmed, RemovalScan};
 pub use scheduler::{Grant, Paused, Scheduler};

@@ -9,8 +9,9 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::job::Job;
-use super::{ClientLoad, JobProgress, JobSettings, StepReport};
+use super::{ClientLoad, JobProgress, StepReport};
 use crate::message::client::{JobDescription, JobKind, JobState};
+use crate::ring::layout::JobSettings;
 use crate::time::Moment;
 
 /// The most steps that the background jobs of a node may run at the same time.

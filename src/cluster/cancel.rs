@@ -15,13 +15,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
-use crate::layout::{Epoch, EpochRecord, FormerMember, GrowthOutcome, MemberEvent, Phase, View};
+use crate::gossip::membership::{Member, MemberList, MemberState};
 use crate::limits::EPOCHS_KEPT_MAX;
-use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::RequestError;
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::{Epoch, EpochRecord, FormerMember, GrowthOutcome, MemberEvent, Phase, View};
 
 /// The vote of a node on the newest change that it has voted on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use crate::bucket::{Bucket, RedisAtomicity};
-use crate::layout::{Epoch, Metadata};
 use crate::limits::{KEY_LEN_CEILING, N_DEFAULT, VALUE_LEN_CEILING};
 use crate::message::client::RequestError;
 use crate::ring::Ring;
+use crate::ring::layout::{Epoch, Metadata};
 use crate::version::ConflictRule;
 
 /// The databases that exist by default, as in Redis.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::layout::{FormerMember, LayoutMember, Phase};
-use crate::membership::{MemberList, MemberState, MemberVersions};
+use crate::gossip::membership::{MemberList, MemberState, MemberVersions};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::{FormerMember, LayoutMember, Phase};
 
 impl Ring {
     /// The decommissioned nodes that may still hold records.
@@ -78,10 +78,10 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::cluster::LayoutProgress;
-    use crate::layout::{Layout, LayoutState, Phase};
-    use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
+    use crate::gossip::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::node::IncarnationId;
+    use crate::ring::layout::LayoutProgress;
+    use crate::ring::layout::{Layout, LayoutState, Phase};
 
     const LEAVING: NodeId = NodeId(4);
 

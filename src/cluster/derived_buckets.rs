@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::Bucket;
+use crate::coordination::transaction::Plan;
 use crate::entropy::Entropy;
-use crate::layout::{Epoch, Metadata};
 use crate::ring::Ring;
-use crate::transaction::Plan;
+use crate::ring::layout::{Epoch, Metadata};
 
 impl Ring {
     /// `next` with exactly the derived buckets that its other buckets need. Every proposed revision passes through here.
@@ -81,8 +81,8 @@ mod tests {
 
     use super::*;
     use crate::key::BucketId;
-    use crate::layout::{Layout, LayoutMember};
     use crate::node::NodeId;
+    use crate::ring::layout::{Layout, LayoutMember};
     use crate::version::ConflictRule;
 
     struct Counting(u64);

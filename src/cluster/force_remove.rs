@@ -2,12 +2,12 @@
 
 use super::{PlanError, StageError};
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::Epoch;
-use crate::layout::claim::ClaimError;
-use crate::layout::paxos::Voters;
-use crate::membership::MemberList;
+use crate::gossip::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::Epoch;
+use crate::ring::layout::claim::ClaimError;
+use crate::ring::layout::paxos::Voters;
 use std::collections::BTreeSet;
 
 /// Why the cluster can't force-remove the named members.
@@ -145,10 +145,10 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::paxos::Value;
-    use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
+    use crate::gossip::membership::{self, MemberState};
     use crate::limits::EPOCHS_PER_LINEAGE;
-    use crate::membership::{self, MemberState};
+    use crate::ring::layout::paxos::Value;
+    use crate::ring::layout::{Layout, LayoutMember, LayoutState, Phase};
 
     fn ring(members: u64) -> Ring {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Epoch, FormerHolder, View};
-use crate::membership::{MemberList, neighbours};
+use crate::gossip::membership::{MemberList, neighbours};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::{Epoch, FormerHolder, View};
 use crate::store::SliceId;
 
 impl Ring {

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::Epoch;
 use crate::message::client::{ErrorKind, RequestError};
 use crate::ring::Ring;
+use crate::ring::layout::Epoch;
 use crate::store::SliceId;
 
 impl Ring {

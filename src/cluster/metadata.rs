@@ -11,13 +11,13 @@ use crate::bucket::{Bucket, ValueType};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
-use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
 use crate::message::client::JobKind;
 use crate::message::client::{BucketChange, BucketEdit, JobsChange, RequestError};
 use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::{Epoch, FeedState, Metadata};
 use crate::time::WallTime;
 use crate::version::FeedTime;
 
@@ -387,7 +387,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
+    use crate::ring::layout::{Layout, LayoutMember, LayoutState, Phase};
     use crate::version::ConflictRule;
 
     struct Always(u64);

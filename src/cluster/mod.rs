@@ -1,19 +1,21 @@
 //! Cluster administration: the commands of operators, and the phases of a layout change (REPLICATION.md,
 //! "Layout epochs").
 
+pub mod auth;
 mod cancel;
 mod databases;
 mod decommission;
 mod derived_buckets;
 mod force_remove;
+pub mod health;
 mod histories;
 mod holders;
 mod lost_slices;
 mod metadata;
 mod phases;
 mod plan;
-mod progress;
 mod readiness;
+mod rebalance;
 mod reidentify;
 mod removal;
 mod replication;
@@ -29,8 +31,8 @@ pub use force_remove::SurvivorsError;
 pub use metadata::{CommandId, NewBucket, newer_metadata_may_allow};
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
-pub use progress::LayoutProgress;
 pub use readiness::{ReadinessError, check_readiness, check_staying_owners, dropped_replicas};
+pub use rebalance::Rebalance;
 pub use reidentify::{ReidentifyError, reidentify};
 pub use removal::RemovalError;
 pub use replication::{TooFewMembers, check_guarantees};

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::LayoutProgress;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Epoch, Lineage, Phase, Revision, View};
-use crate::membership::{Gossip, PHI_DOWN};
+use crate::gossip::membership::{Gossip, PHI_DOWN};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::LayoutProgress;
+use crate::ring::layout::{Epoch, Lineage, Phase, Revision, View};
 use crate::store::SliceId;
 use crate::time::Moment;
 
@@ -248,13 +248,13 @@ impl Ring {
 
 #[cfg(test)]
 mod tests {
-    use crate::layout::Metadata;
+    use crate::ring::layout::Metadata;
     use std::sync::Arc;
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
-    use crate::quorum::QuorumKind;
+    use crate::ring::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
+    use crate::ring::quorum::QuorumKind;
 
     /// Node 4 takes the place of node 1 in one partition of three owners.
     fn ring(phase: Phase) -> Ring {

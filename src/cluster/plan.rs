@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::TooFewMembers;
+use crate::gossip::membership::{Member as ListedMember, MemberList};
 use crate::keyspace::Replication;
-use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
-use crate::layout::{Epoch, LayoutMember, Lineage, Phase, View};
 use crate::limits::N_DEFAULT;
-use crate::membership::{Member as ListedMember, MemberList};
 use crate::message::client::{MemberShare, PlanWarning, PlannedLayout, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
+use crate::ring::layout::{Epoch, LayoutMember, Lineage, Phase, View};
 
 /// Why the layout can't change now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -276,9 +276,9 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Layout, Revision};
-    use crate::membership::MemberState;
+    use crate::gossip::membership::MemberState;
     use crate::node::NodeId;
+    use crate::ring::layout::{Layout, Revision};
 
     fn list(states: &[MemberState]) -> MemberList {
         let mut list = MemberList::default();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::message::client::{MemberShare, PlannedLayout, ReplicationChange, RequestError};
-use crate::message::layout::Readiness;
 use crate::node::NodeId;
+use crate::ring::messages::Readiness;
 
 const MIB: u64 = 1024 * 1024;
 

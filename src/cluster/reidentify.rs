@@ -3,14 +3,14 @@
 use bytes::Bytes;
 
 use super::{EpochVote, VOTE_KEY};
+use crate::anti_entropy::transfer::StoreState;
 use crate::config::Config;
 use crate::fixed_settings::{FixedSettings, SettingConflict};
-use crate::layout::{Epoch, LayoutState};
-use crate::membership::{Member, MemberList};
+use crate::gossip::membership::{Member, MemberList};
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::{ClusterId, NodeId};
+use crate::ring::layout::{Epoch, LayoutState};
 use crate::store::{Batch, Family, Identity, IdentityError, StoreError};
-use crate::transfer::StoreState;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReidentifyError {

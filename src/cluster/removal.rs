@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::plan::candidate;
-use super::{LayoutProgress, Reports, TooFewMembers};
+use super::{Reports, TooFewMembers};
 use crate::failpoints::{self, PlantedBug};
-use crate::membership::MemberList;
+use crate::gossip::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::LayoutProgress;
 
 /// The operator's choice for keys whose owners would all be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,9 +146,9 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{self, Layout, LayoutMember};
-    use crate::membership::Member;
-    use crate::membership::MemberState::{self, Active, Leaving, Removed};
+    use crate::gossip::membership::Member;
+    use crate::gossip::membership::MemberState::{self, Active, Leaving, Removed};
+    use crate::ring::layout::{self, Layout, LayoutMember};
 
     const FIRST: NodeId = NodeId(1);
     const REFUSED: DataLoss<'_> = DataLoss::Refused { rebuilding: &[] };

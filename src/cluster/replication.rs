@@ -8,15 +8,15 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::bucket::{Bucket, BucketError, is_of_nodes};
 use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::{Keyspace, Replication};
-use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
-use crate::layout::{Epoch, KeyspaceLayout};
 use crate::limits::N_DEFAULT;
 use crate::message::client::{
     BucketQuorums, KeyspaceDescription, PlanWarning, PlannedLayout, ReplicationChange, RequestError,
 };
 use crate::node::NodeId;
-use crate::quorum::majority;
 use crate::ring::Ring;
+use crate::ring::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
+use crate::ring::layout::{Epoch, KeyspaceLayout};
+use crate::ring::quorum::majority;
 
 /// A keyspace that needs more members than a layout would have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

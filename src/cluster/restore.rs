@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::anti_entropy::gc::closable_before;
 use crate::bucket::{Bucket, is_plain_name};
-use crate::gc::closable_before;
 use crate::keyspace::{Keyspace, Replication};
-use crate::layout::{Epoch, KeyspaceLayout, Metadata};
 use crate::limits::{DELETED_BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
+use crate::ring::layout::{Epoch, KeyspaceLayout, Metadata};
 use crate::time::WallTime;
 use crate::version::Generation;
 
@@ -176,9 +176,9 @@ mod tests {
 
     use super::*;
     use crate::key::BucketId;
-    use crate::layout::{Layout, LayoutMember};
     use crate::message::client::{ExportedUser, PasswordHash};
     use crate::node::NodeId;
+    use crate::ring::layout::{Layout, LayoutMember};
 
     fn new_cluster() -> Ring {
         let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };

@@ -2,12 +2,14 @@
 
 use super::RemovalError;
 use super::removal::DataLoss;
-use crate::layout::claim::Candidate;
+use crate::gossip::membership::{
+    Member, MemberList, MemberSettings, MemberState, RefusedCommand, StateCommand, UnknownMember,
+};
 use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
-use crate::membership::{Member, MemberList, MemberSettings, MemberState, RefusedCommand, StateCommand, UnknownMember};
 use crate::message::client::StagedChange;
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::claim::Candidate;
 
 /// Why a change can't be staged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::bucket::Bucket;
-use crate::layout::Metadata;
 use crate::message::client::{BucketEdit, RequestError};
 use crate::message::encode_stored;
+use crate::ring::layout::Metadata;
 use crate::table::{Index, TableSchema, revision_of_index};
 
 /// The most bytes of all policies, which a restore sends in one frame.

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::layout::Epoch;
 use crate::message::client::RequestError;
 use crate::message::hello::{CLUSTER_VERSIONS, VersionRange};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::ring::layout::Epoch;
 
 /// A cluster version in which a program can't be a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

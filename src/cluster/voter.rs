@@ -1,9 +1,9 @@
 //! The rules by which a node votes on the next layout, beyond the rules of a Paxos acceptor (REPLICATION.md,
 //! "Layout epochs").
 
-use crate::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
-use crate::layout::{Epoch, Layout, Phase, Revision, View};
-use crate::transfer::StoreState;
+use crate::anti_entropy::transfer::StoreState;
+use crate::ring::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
+use crate::ring::layout::{Epoch, Layout, Phase, Revision, View};
 
 /// The newest vote of a node, with the revision of the layout whose successor the node has voted on.
 pub type EpochVote = (Revision, Vote<Epoch>);
@@ -79,8 +79,8 @@ fn rejected<T>(cause: String) -> Result<T, Refused> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::{LayoutMember, LayoutState};
     use crate::node::NodeId;
+    use crate::ring::layout::{LayoutMember, LayoutState};
 
     const BALLOT: Ballot = Ballot { round: 1, proposer: NodeId(1) };
 

@@ -260,16 +260,16 @@ pub struct RepairSection {
 }
 
 fn dead_run_min() -> usize {
-    crate::message::query::DEAD_RUN_MIN
+    crate::replica::query_messages::DEAD_RUN_MIN
 }
 
 /// Eight records for each Merkle leaf. A smaller leaf costs no more to read than the key log does.
 fn key_log_records_min() -> u32 {
-    8 * u32::from(crate::merkle::LEAVES)
+    8 * u32::from(crate::anti_entropy::merkle::LEAVES)
 }
 
 fn generation_origins() -> u16 {
-    crate::gc::GENERATION_ORIGINS
+    crate::anti_entropy::gc::GENERATION_ORIGINS
 }
 
 /// The timestamps of last-writer-wins buckets.

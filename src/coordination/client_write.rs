@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use super::request::{ClientRequest, KeyRequest};
 use crate::bucket::{Bucket, ValueType};
-use crate::crdt::map::FieldChange;
 use crate::limits::{ATTRIBUTES_LEN_MAX, ELEMENTS_MAX, FIELD_NAME_LEN_MAX};
 use crate::message::client::{Condition, Delete, Expiry, MapUpdate, Operation, Put, RequestError, Store};
 use crate::message::{Kind, Message};
 use crate::replica::{ClientWrite, Terms, Update};
 use crate::time::WallTime;
+use crate::version::crdt::map::FieldChange;
 use crate::version::{Attributes, ConflictRule, Context};
 
 /// Validates a put or a delete, and builds the command for the local replica. `wall` is the node's clock, `time` is the

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use super::read_first::NextStep;
 use super::step::{Effect, Step};
+use crate::consensus::messages::register::{
+    AcceptorItem, AcceptorReply, AcceptorRequest, AttemptOfWrite, KeyPromise, KeyRelease,
+};
+use crate::consensus::register::Stage;
 use crate::message::client::{ClientReply, RequestError};
-use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest, AttemptOfWrite, KeyPromise, KeyRelease};
-use crate::quorum::{Places, QuorumState, Tracker};
-use crate::register::Stage;
 use crate::replica::{Action, ClientWrite, Promised, ReplicaReply};
+use crate::ring::quorum::{Places, QuorumState, Tracker};
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Issued, Stamp};
 

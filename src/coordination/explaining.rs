@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::layout::View;
 use crate::message::client::{Explain, ExplainEvent, ExplainStep};
 use crate::node::NodeId;
 use crate::ring::Target;
+use crate::ring::layout::View;
 
 /// The most events that `explain` logs per request: a few for every owner, and some for repairs.
 const EVENTS_MAX: usize = 128;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::peers::NoCredit;
 use super::step::Step;
 use crate::message::client::ExplainStep;
-use crate::quorum::Places;
 use crate::replica::Summary;
+use crate::ring::quorum::Places;
 
 impl<C> Step<'_, C> {
     /// If a write's coordinator is not an owner, makes the coordinator the fallback for the first owner that is down,

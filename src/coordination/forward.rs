@@ -3,11 +3,11 @@
 use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
 use super::step::{Effect, Step};
-use crate::failure::PeerState;
+use crate::gossip::failure::PeerState;
 use crate::message::client::{ClientReply, RequestError};
-use crate::message::replica::ForwardItem;
 use crate::node::NodeId;
-use crate::quorum::{Places, Tally};
+use crate::replica::messages::ForwardItem;
+use crate::ring::quorum::{Places, Tally};
 use crate::time::Moment;
 use crate::version::ConflictRule;
 

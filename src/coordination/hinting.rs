@@ -4,8 +4,9 @@
 //! no more replica requests in flight.
 
 use super::step::Step;
-use crate::quorum::Places;
-use crate::replica::{Action, ReplicaError, ReplicaReply};
+use crate::replica::{Action, ReplicaReply};
+use crate::ring::quorum::Places;
+use crate::store::ReplicaError;
 
 #[derive(Debug)]
 pub(super) struct Hinting {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::quorum::Places;
+use crate::ring::quorum::Places;
 use crate::time::Moment;
 
 /// A running estimate of the 95th percentile. A larger sample raises the estimate by 19 steps and a smaller sample

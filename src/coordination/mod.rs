@@ -26,12 +26,14 @@ mod handoff;
 mod hinting;
 mod latency;
 mod linearizable;
+pub mod listing;
 mod machine;
 mod operation;
 mod options;
 mod out_of_space;
 mod peers;
 mod plan;
+pub mod query;
 mod reachable;
 mod read;
 mod read_first;
@@ -41,8 +43,10 @@ mod read_reply;
 mod repair_start;
 mod replica_set;
 mod request;
+pub mod retries;
 mod slab;
 mod step;
+pub mod transaction;
 
 mod write;
 

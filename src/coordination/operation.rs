@@ -11,9 +11,10 @@ use super::read::Read;
 use super::step::{Common, Step};
 use super::write::Write;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::LATE_AFTER;
+use crate::gossip::failure::LATE_AFTER;
 use crate::node::NodeId;
-use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
+use crate::replica::{RecordReply, ReplicaReply};
+use crate::store::ReplicaError;
 use crate::time::Moment;
 
 #[derive(Debug)]

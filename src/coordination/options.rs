@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::latency::ObservedP95;
 use crate::config::ReadFanout;
-use crate::failure::DetectorOptions;
+use crate::gossip::failure::DetectorOptions;
 
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorOptions {

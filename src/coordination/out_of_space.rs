@@ -5,10 +5,10 @@
 use std::cmp::Reverse;
 
 use super::machine::Coordinator;
+use crate::admission::usage::OutOfSpace;
 use crate::node::NodeId;
 use crate::ring::Target;
 use crate::store::{DiskPressure, DiskUsage};
-use crate::usage::OutOfSpace;
 
 impl<C> Coordinator<C> {
     /// The full disk or exceeded quota, if any, for a write that needs `required` replicas.

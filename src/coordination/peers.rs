@@ -1,9 +1,9 @@
-//! The peers of one coordinator: their credits (rule 11), and their availability (`src/failure/`).
+//! The peers of one coordinator: their credits (rule 11), and their availability (`src/gossip/failure/`).
 
 use std::collections::BTreeMap;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::{Away, Class, Detector, DetectorOptions};
+use crate::gossip::failure::{Away, Class, Detector, DetectorOptions};
 use crate::limits::{FORWARD_CREDIT_BYTES, FORWARD_CREDITS, REPLICA_CREDIT_BYTES, REPLICA_CREDITS};
 use crate::node::NodeId;
 use crate::time::Moment;

@@ -13,9 +13,9 @@ use crate::limits::{
 use crate::message::Message;
 use crate::message::client::{Get, Part, QuorumOptions, RequestError};
 use crate::node::NodeId;
-use crate::quorum::{Places, Quorum, QuorumKind, Zones};
 use crate::replica::{ClientWrite, Terms};
 use crate::ring::Target;
+use crate::ring::quorum::{Places, Quorum, QuorumKind, Zones};
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Context};
 
@@ -143,7 +143,7 @@ impl<C> Coordinator<C> {
         let mut quorum = target.quorum(&options)?;
         // Any two conditional writes must meet at an owner, which neither a minority nor the majority of one zone ensures.
         if key_request.condition().is_some() && self.takes_promises() {
-            let majority = crate::quorum::majority(target.bucket.n);
+            let majority = crate::ring::quorum::majority(target.bucket.n);
             for (option, level) in [(&mut options.r, quorum.r), (&mut options.w, quorum.w)] {
                 if level == QuorumKind::Local || matches!(level, QuorumKind::Count(count) if count < majority) {
                     *option = QuorumKind::Quorum;

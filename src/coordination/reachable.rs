@@ -7,13 +7,13 @@ use super::machine::Coordinator;
 use super::peers::NoCredit;
 use super::plan::Work;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::PeerState;
+use crate::gossip::failure::PeerState;
 use crate::key::BucketId;
 use crate::message::client::RequestError;
 use crate::node::NodeId;
-use crate::quorum::{PLACES_MAX, Places, Quorum};
 use crate::replica::ClientWrite;
 use crate::ring::Target;
+use crate::ring::quorum::{PLACES_MAX, Places, Quorum};
 use crate::time::{Moment, WallTime};
 use crate::version::Stamp;
 

@@ -6,13 +6,14 @@ use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
 use super::read_reply::{Wanted, reply_of};
 use super::step::Step;
+use crate::anti_entropy::merkle::LeafSum;
 use crate::config::ReadFanout;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::PeerState;
-use crate::merkle::LeafSum;
+use crate::gossip::failure::PeerState;
 use crate::message::client::{ClientReply, ExplainStep, RequestError};
-use crate::quorum::{Places, QuorumState, Tracker};
-use crate::replica::{Action, ClientWrite, RecordReply, ReplicaError, ReplicaReply, Summary};
+use crate::replica::{Action, ClientWrite, RecordReply, ReplicaReply, Summary};
+use crate::ring::quorum::{Places, QuorumState, Tracker};
+use crate::store::ReplicaError;
 use crate::time::Moment;
 use crate::version::History;
 

@@ -6,7 +6,7 @@
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
 use crate::message::client::ExplainStep;
-use crate::quorum::{Places, QuorumState, Tally, Tracker};
+use crate::ring::quorum::{Places, QuorumState, Tally, Tracker};
 
 #[derive(Debug)]
 pub(super) struct ReadRepair {

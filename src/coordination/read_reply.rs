@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::request::KeyRequest;
 use super::step::Step;
 use crate::bucket::ValueType;
-use crate::crdt::{counter, map, set};
 use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::map::FieldType;
 use crate::message::client::Part;
@@ -14,6 +13,7 @@ use crate::replica::{ShownSiblings, siblings_of};
 use crate::time::WallTime;
 use crate::version::Context;
 use crate::version::Record;
+use crate::version::crdt::{counter, map, set};
 
 /// The options of a get that shape its reply.
 #[derive(Debug, Default)]

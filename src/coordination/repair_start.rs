@@ -14,8 +14,8 @@ use crate::limits::OPERATIONS_MAX;
 use crate::message::Message;
 use crate::message::client::{Get, RequestError};
 use crate::node::NodeId;
-use crate::quorum::{Quorum, QuorumKind};
 use crate::ring::Target;
+use crate::ring::quorum::{Quorum, QuorumKind};
 use crate::time::Moment;
 
 /// How long the requesting task waits for a reply. The repair continues after this timeout.

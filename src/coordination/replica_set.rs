@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::read_merge::Verdict;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::PreferenceList;
 use crate::node::NodeId;
-use crate::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones, majority};
 use crate::ring::Target;
+use crate::ring::layout::PreferenceList;
+use crate::ring::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones, majority};
 
 /// The nodes of an operation, fixed when the operation starts, so that a layout change does not affect how replies
 /// count. A place is an index into the preference list. Fallbacks come after the owners in that list, and each fallback

@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use crate::message::client::{Condition, Delete, Get, Put, RequestError};
 use crate::message::client::{Operation, Part, RecordMerge};
-use crate::message::replica::Forward;
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
+use crate::replica::messages::Forward;
 use crate::time::Moment;
 use crate::version::Issued;
 

@@ -6,8 +6,9 @@ use super::hinting::needs_a_hint;
 use super::step::Step;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, Deleted, ExplainStep, PutDone, RequestError};
-use crate::quorum::{QuorumState, Tracker};
-use crate::replica::{Action, ClientWrite, Prepared, ReplicaError, ReplicaReply, WriteResult};
+use crate::replica::{Action, ClientWrite, Prepared, ReplicaReply, WriteResult};
+use crate::ring::quorum::{QuorumState, Tracker};
+use crate::store::ReplicaError;
 use crate::time::WallTime;
 use crate::version::{Context, Stamp};
 

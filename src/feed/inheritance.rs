@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::log::ChangeLog;
-use crate::message::feed::KnownEnd;
+use crate::feed::messages::KnownEnd;
 use crate::message::{DecodeError, decode_value, encode};
 use crate::store::{Batch, Family};
 use crate::version::LogId;

@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 use bytes::{Buf, BufMut, Bytes};
 
 use super::block::{BlockKey, POSITIONS};
+use crate::feed::messages::{Changes, LogEnd};
 use crate::key::BucketId;
 use crate::limits::RANGE_BYTES_MAX;
-use crate::message::feed::{Changes, LogEnd};
 use crate::node::{IncarnationId, ShardId};
 use crate::store::{Batch, Family, Range, RangeRead};
 use crate::version::LogId;

@@ -6,8 +6,8 @@
 use super::block::{self, Entry, EntryPosition};
 use super::cursor::{Cursor, stale};
 use super::scope::Scope;
+use crate::feed::messages::Changes;
 use crate::message::client::RequestError;
-use crate::message::feed::Changes;
 use crate::version::FeedDot;
 
 /// The part of one member's change log that follows a cursor.
@@ -103,7 +103,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::message::feed::LogEnd;
+    use crate::feed::messages::LogEnd;
     use crate::version::LogId;
 
     /// Whether a cursor with the horizon 85 survives that the next block of a log, written at `time`, is trimmed.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::block::Entry;
 use super::cursor::Cursor;
 use super::log_page::LogPage;
-use crate::failure::Ranking;
+use crate::gossip::failure::Ranking;
 use crate::node::NodeId;
 
 pub(super) struct Merge<'a> {

@@ -29,6 +29,7 @@ mod inheritance;
 mod log;
 mod log_page;
 mod merge;
+pub mod messages;
 mod page;
 mod proof;
 mod retention;

@@ -16,10 +16,10 @@ use super::log_page::LogPage;
 use super::merge::{LogReader, Merge};
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::Ranking;
-use crate::layout::Phase;
+use crate::gossip::failure::Ranking;
 use crate::message::client::{Event, EventKind, Got, RequestError};
 use crate::node::NodeId;
+use crate::ring::layout::Phase;
 use crate::version::{Context, LogId};
 
 /// The replies of the members for one page.

@@ -135,8 +135,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::feed::messages::{Changes, KnownEnd};
     use crate::feed::{LogPage, Scope};
-    use crate::message::feed::{Changes, KnownEnd};
     use crate::version::LogId;
 
     /// Asks about a cursor with the `witnesses` of some nodes. The members that are `up` know the witnesses of the nodes

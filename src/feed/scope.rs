@@ -11,10 +11,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
+use crate::feed::messages::{FeedId, Wanted};
 use crate::key::{BucketId, KeyHash, PartitionId};
 use crate::message::Message;
 use crate::message::client::{RequestError, Watch, WatchedKeys};
-use crate::message::feed::{FeedId, Wanted};
 use crate::ring::Ring;
 use crate::store::{SliceId, StoredKey, successor};
 
@@ -138,8 +138,8 @@ impl Scope {
 impl Scope {
     /// A watch of a whole bucket with a retention of 60 s, in a cluster of the nodes 1 to `members`.
     pub(super) fn example(members: u64) -> Self {
-        use crate::layout::{Layout, LayoutMember};
         use crate::node::NodeId;
+        use crate::ring::layout::{Layout, LayoutMember};
 
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=members).map(member).collect(), 2);

@@ -3,9 +3,9 @@
 //! A change log has no values, so each changed key is read. The result, with its siblings and context, is the key's
 //! *state*.
 
+use crate::admission::usage::{ExpectedLen, Piece, Pieces};
 use crate::limits::WATCH_BYTES_MAX;
 use crate::message::client::{ClientReply, Got, RequestError};
-use crate::usage::{ExpectedLen, Piece, Pieces};
 
 /// The bytes that a sibling takes in a reply besides its value and attributes.
 const SIBLING_OVERHEAD: usize = 16;

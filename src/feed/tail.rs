@@ -14,7 +14,7 @@ use super::cursor::Cursor;
 use super::log_page::LogPage;
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
-use crate::message::feed::{Changes, LogEnd, Wanted};
+use crate::feed::messages::{Changes, LogEnd, Wanted};
 
 #[derive(Debug)]
 pub struct Tail {
@@ -174,7 +174,7 @@ impl Chunk {
 mod tests {
     use super::*;
     use crate::feed::block::Arrival;
-    use crate::layout::View;
+    use crate::ring::layout::View;
     use crate::version::{LogId, Record};
 
     #[test]

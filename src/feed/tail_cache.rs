@@ -14,8 +14,8 @@ use super::cursor::Cursor;
 use super::log_page::LogPage;
 use super::scope::Scope;
 use super::tail::Tail;
+use crate::feed::messages::{Changes, FeedId, Wanted};
 use crate::limits::TAIL_BYTES_MAX;
-use crate::message::feed::{Changes, FeedId, Wanted};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::time::Moment;
@@ -228,8 +228,8 @@ mod tests {
 
     use super::*;
     use crate::feed::block::{self, Arrival};
-    use crate::layout::View;
-    use crate::message::feed::LogEnd;
+    use crate::feed::messages::LogEnd;
+    use crate::ring::layout::View;
     use crate::version::{LogId, Record};
 
     const NODE: NodeId = NodeId(1);

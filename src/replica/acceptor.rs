@@ -9,15 +9,15 @@ use super::found::Found;
 use super::machine::Replica;
 use super::merge::{self, Processed};
 use super::pipeline::Change;
-use super::reply::ReplicaError;
-use crate::failpoints::{self, PlantedBug};
-use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
-use crate::node::NodeId;
-use crate::register::{
+use crate::consensus::messages::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
+use crate::consensus::register::{
     self, Ballot, DedupHistories, FencePurpose, Fenced, Promises, Proposal, Proposed, RecoveryState, Register, Round,
     Stage,
 };
+use crate::failpoints::{self, PlantedBug};
+use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::store::ReplicaError;
 use crate::store::SliceId;
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Origin, Record};
@@ -153,7 +153,7 @@ impl<A: Clone> Replica<A> {
         self.pipeline.promises.take_due_catch_ups(stage)
     }
 
-    /// Ends the pulls of these rounds, which are the result of a [`CatchUp`](crate::register::CatchUp).
+    /// Ends the pulls of these rounds, which are the result of a [`CatchUp`](crate::consensus::register::CatchUp).
     pub fn caught_up(&mut self, rounds: &[(SliceId, Round)]) {
         for (slice, round) in rounds {
             self.pipeline.promises.caught_up(*slice, *round);
@@ -403,8 +403,8 @@ mod tests {
     use super::*;
     use crate::bucket::Bucket;
     use crate::key::BucketId;
-    use crate::layout::{Layout, LayoutMember};
     use crate::node::OperationId;
+    use crate::ring::layout::{Layout, LayoutMember};
     use crate::store::Durability;
 
     #[test]

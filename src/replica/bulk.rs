@@ -4,10 +4,10 @@ use bytes::Bytes;
 
 use super::command::{BulkStep, Command, Effect};
 use super::machine::Replica;
-use super::reply::ReplicaError;
+use crate::anti_entropy::merkle::{Sum, TreeNode};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::merkle::{Sum, TreeNode};
+use crate::store::ReplicaError;
 use crate::store::{Bulk, SliceId, Table};
 use crate::version::RecordHeader;
 

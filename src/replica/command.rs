@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::reply::{RecordReply, ReplicaError, Summary};
+use super::reply::{RecordReply, Summary};
+use crate::admission::usage::OutOfSpace;
+use crate::anti_entropy::gc::SliceClock;
+use crate::anti_entropy::merkle::{LeafSum, Sum};
 use crate::bucket::ValueType;
-use crate::crdt::map::{self, FieldChange};
-use crate::gc::SliceClock;
-use crate::merkle::{LeafSum, Sum};
+use crate::consensus::messages::register::{AcceptorReply, AcceptorRequest, AttemptOfWrite};
+use crate::consensus::register::{Proposal, Proposed, Stage};
 use crate::message::client::{Condition, RequestError};
-use crate::message::register::{AcceptorReply, AcceptorRequest, AttemptOfWrite};
-use crate::message::replica::PutReason;
 use crate::node::{NodeId, OperationId};
-use crate::register::{Proposal, Proposed, Stage};
+use crate::replica::messages::PutReason;
+use crate::store::ReplicaError;
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
-use crate::usage::OutOfSpace;
+use crate::version::crdt::map::{self, FieldChange};
 use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, Record, RequestId, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.

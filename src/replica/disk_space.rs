@@ -1,13 +1,13 @@
-//! The writes that a replica refuses for lack of space, by the rule of `usage/growth.rs`.
+//! The writes that a replica refuses for lack of space, by the rule of `admission/usage/growth.rs`.
 
 use bytes::Bytes;
 
 use super::command::{Action, ClientWrite, Command, ReplicaReply};
 use super::found::Found;
-use super::reply::ReplicaError;
-use crate::message::register::AcceptReason;
+use crate::admission::usage::{Growth, Role};
+use crate::consensus::messages::register::AcceptReason;
+use crate::store::ReplicaError;
 use crate::store::{DiskPressure, DiskUsage};
-use crate::usage::{Growth, Role};
 use crate::version::Record;
 
 /// Returns `disk` if the command brings another owner's record, and the disk is too full for the merged record.

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::merkle::Replaced;
-use crate::register::Ballot;
+use crate::anti_entropy::merkle::Replaced;
+use crate::consensus::register::Ballot;
 use crate::time::WallTime;
 use crate::version::{ConflictRule, Record, RecordHeader};
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::message::register::{AcceptorReply, AttemptOfWrite, KeyPromise, KeyRelease};
+use crate::consensus::messages::register::{AcceptorReply, AttemptOfWrite, KeyPromise, KeyRelease};
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
 use crate::version::{RequestId, Stamp};
@@ -170,9 +170,9 @@ mod tests {
 
     use super::*;
     use crate::key::BucketId;
-    use crate::layout::{Layout, LayoutMember};
     use crate::node::{NodeId, OperationId};
     use crate::ring::Ring;
+    use crate::ring::layout::{Layout, LayoutMember};
 
     fn key(number: usize) -> StoredKey {
         let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };

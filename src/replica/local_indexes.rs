@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
+use crate::consensus::register::{Ballot, PortRules, UnresolvedWrite};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
-use crate::register::{Ballot, PortRules, UnresolvedWrite};
 use crate::store::{Batch, Family, LocalEntry, LocalRemoval, StoredKey};
 use crate::time::WallTime;
 use crate::version::{Record, Value};

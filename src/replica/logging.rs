@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::command::{Action, Command, Effect};
 use super::pipeline::Pipeline;
+use crate::consensus::register::{Ballot, version_of};
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
-use crate::register::{Ballot, version_of};
 use crate::store::Durability;
 use crate::version::{FeedDot, Record};
 

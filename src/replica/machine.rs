@@ -17,18 +17,19 @@ use super::loads::{Loads, LoadsFull, Peeks};
 use super::local_indexes::LocalIndexes;
 use super::pipeline::{Change, Pipeline};
 use super::policy::{Decision, Policy};
-use super::reply::{RecordReply, ReplicaError};
+use super::reply::RecordReply;
+use crate::anti_entropy::gc::{Clocks, SliceClock, SliceClocks};
+use crate::anti_entropy::merkle::{Forest, PageRead, Replaced, Sum, TreeNode};
+use crate::consensus::messages::register::AcceptorRequest;
+use crate::consensus::register::DedupHistories;
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::LogWriter;
-use crate::gc::{Clocks, SliceClock, SliceClocks};
 use crate::hints::HintQuota;
-use crate::merkle::{Forest, PageRead, Replaced, Sum, TreeNode};
 use crate::message::client::KeyLogRead;
-use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
-use crate::register::DedupHistories;
+use crate::store::ReplicaError;
 use crate::store::{
     Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };

@@ -6,8 +6,8 @@
 use bytes::Bytes;
 
 use super::command::Command;
+use crate::anti_entropy::gc::{Clocks, SliceClock};
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::{Clocks, SliceClock};
 use crate::store::SliceId;
 use crate::version::{ConflictRule, Dot, Generation, Losses, Record, RecordError};
 

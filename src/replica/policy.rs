@@ -17,17 +17,18 @@ use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
 use super::pruning::Pruning;
-use super::reply::{RecordReply, ReplicaError};
+use super::reply::RecordReply;
 use super::write::{self, Earlier, Written, is_restamped, outranking, without_pruned_counters};
+use crate::anti_entropy::gc::{Clocks, SliceClock};
+use crate::anti_entropy::merkle::Forest;
 use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::{Clocks, SliceClock};
 use crate::limits::{BURST_ANSWER_BYTES_MAX, CORRUPT_KEYS_MAX};
-use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
+use crate::store::ReplicaError;
 use crate::store::{DiskUsage, StoredKey};
 use crate::time::WallTime;
 use crate::version::{ConflictRule, ContextSecret, Digest, GenerationTag, Losses, Origin, Record, Stamp};
@@ -215,7 +216,9 @@ impl Policy {
         let Some(Ok(mut record)) = found.record().map(Record::decode_unchecked) else {
             return Decision::Reply(ReplicaReply::Stored(Ok(())));
         };
-        crate::crdt::map::drop_hidden_values(&mut record, now, |dot| clocks.is_at_watermark(command.key.slice(), dot));
+        crate::version::crdt::map::drop_hidden_values(&mut record, now, |dot| {
+            clocks.is_at_watermark(command.key.slice(), dot)
+        });
         let record = record.encode();
         if found.is(&record) { Decision::Keep } else { Decision::Store(record) }
     }

@@ -8,15 +8,15 @@ use bytes::Bytes;
 
 use super::acceptor::check_stage;
 use super::machine::Replica;
+use crate::anti_entropy::gc::SliceClock;
 use crate::bucket::Bucket;
+use crate::consensus::register::{Ballot, RecoveryState};
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::SliceClock;
 use crate::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
-use crate::message::query::{
+use crate::node::NodeId;
+use crate::replica::query_messages::{
     DEAD_RUN_MIN, QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
 };
-use crate::node::NodeId;
-use crate::register::{Ballot, RecoveryState};
 use crate::ring::Ring;
 use crate::store::{Family, KeyRange, LocalEntry, Range, RangeRead, SliceId, StoredKey, successor};
 use crate::version::{Origin, Record, RecordHeader};

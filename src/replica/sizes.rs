@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::command::Effect;
 use super::machine::Replica;
+use crate::admission::usage::{LargeRecords, LiveLen, Sizes};
 use crate::key::{BucketId, PartitionId};
 use crate::store::Batch;
-use crate::usage::{LargeRecords, LiveLen, Sizes};
 
 impl<A: Clone> Replica<A> {
     pub fn sizes(&self) -> &Sizes {

@@ -27,7 +27,7 @@ pub enum Family {
     Index = 6,
     /// The large records, which a store may keep apart from `Objects`. No batch or read names this family.
     Blobs = 7,
-    /// The keys that have changed recently ([`crate::merkle::KeyLog`]).
+    /// The keys that have changed recently ([`crate::anti_entropy::merkle::KeyLog`]).
     KeyLog = 8,
 }
 

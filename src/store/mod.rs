@@ -9,6 +9,7 @@
 //!                   ── submit ►  committer   ──► Completion::Committed | Failed
 //! ```
 
+mod address;
 mod batch;
 mod dirty_slice;
 mod hint_key;
@@ -16,6 +17,7 @@ mod identity;
 pub mod index;
 mod local_entry;
 mod range;
+mod replica_error;
 mod stored_key;
 mod unfinished;
 
@@ -30,6 +32,7 @@ use bytes::Bytes;
 use crate::counters::LatencyCounters;
 use crate::node::ShardId;
 
+pub use address::Address;
 pub use batch::{Batch, BatchEntry, Family};
 pub use batch::{Bulk, Table};
 pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
@@ -38,6 +41,7 @@ pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, OLDEST_STORE_FORMAT, STORE_FORMAT};
 pub use local_entry::{LocalEntry, LocalRemoval};
 pub use range::{KeyRange, Range, RangeRead, ReadPriority, Selected, Selection, successor};
+pub use replica_error::ReplicaError;
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
 

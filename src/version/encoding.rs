@@ -188,7 +188,7 @@ impl Record {
         self.versions.first()?.extras.register.as_deref()
     }
 
-    pub(super) fn is_register(bytes: &[u8]) -> bool {
+    pub(crate) fn is_register(bytes: &[u8]) -> bool {
         bytes.first().is_some_and(|format| format & REGISTER != 0)
     }
 

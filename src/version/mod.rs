@@ -17,6 +17,7 @@
 
 mod backup;
 mod context;
+pub mod crdt;
 mod dedup_ids;
 mod digest;
 mod encoding;

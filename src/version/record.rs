@@ -148,6 +148,11 @@ impl Record {
         &self.versions
     }
 
+    /// For changes that leave the dots alone.
+    pub(crate) fn versions_mut(&mut self) -> &mut [Version] {
+        &mut self.versions
+    }
+
     /// Number of live values.
     pub fn siblings(&self) -> usize {
         self.live().count()

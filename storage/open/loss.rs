@@ -8,11 +8,11 @@ use std::fs::{self, File};
 use std::io;
 use std::sync::Arc;
 
-use cartwheel::gc::ClockKey;
+use cartwheel::anti_entropy::gc::ClockKey;
+use cartwheel::anti_entropy::merkle::Recount;
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::key::PartitionId;
-use cartwheel::merkle::Recount;
 use cartwheel::store::{Batch, Family, StoreError, StoreOperation};
-use cartwheel::transfer::StoreState;
 
 use crate::commit::journal::Journal;
 use crate::engine::Engine;

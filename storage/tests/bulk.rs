@@ -9,12 +9,12 @@ use std::thread::park_timeout;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::Sum;
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::background::Compaction;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::merkle::Sum;
 use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
-use cartwheel::transfer::StoreState;
 use cartwheel::version::Record;
 use cartwheel_storage::STAGED_BYTES_MIN;
 use tempfile::TempDir;

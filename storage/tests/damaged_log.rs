@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::store::{Durability, Family, ReplicaStore};
-use cartwheel::transfer::StoreState;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;
 

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use cartwheel::gc::ClockKey;
+use cartwheel::anti_entropy::gc::ClockKey;
+use cartwheel::anti_entropy::merkle::{Forest, Replaced};
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::merkle::{Forest, Replaced};
 use cartwheel::store::{Batch, Durability, Family, ReplicaStore, SliceId, StoredKey};
-use cartwheel::transfer::StoreState;
 use cartwheel::version::Record;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;

@@ -12,12 +12,16 @@ fn files_with(folder: &str, words: &[&str]) -> Vec<std::path::PathBuf> {
 
 #[test]
 fn merkle_trees_know_neither_ring_nor_members() {
-    let files = files_with("src/merkle", &["crate::ring", "crate::membership"]);
+    let files = files_with("src/anti_entropy/merkle", &["crate::ring", "crate::gossip"]);
     assert!(files.is_empty(), "{files:?}");
 }
 
 #[test]
 fn background_actors_share_state_by_messages_and_snapshots() {
-    let files = files_with("actors/background", &[".lock()", "Mutex", "RwLock"]);
-    assert!(files.is_empty(), "{files:?}");
+    let folders = ["background", "anti_entropy", "hints", "maintenance"];
+    let files = ["consensus/catch_up.rs", "consensus/dedup_backfill.rs", "feed/trim.rs"];
+    for place in folders.into_iter().chain(files) {
+        let files = files_with(&format!("actors/{place}"), &[".lock()", "Mutex", "RwLock"]);
+        assert!(files.is_empty(), "{files:?}");
+    }
 }

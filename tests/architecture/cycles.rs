@@ -13,9 +13,6 @@ use crate::workspace;
 /// The most files that may use each other in a circle.
 const CYCLE_MAX: usize = 4;
 
-/// The most pairs of folders of `actors/` of which one uses the other.
-const ARROWS_MAX: usize = 45;
-
 /// The packages, by the folder of their `lib.rs`.
 const PACKAGES: [&str; 15] = [
     "ports/redis/lua",
@@ -48,17 +45,8 @@ fn no_dependency_cycle_has_more_than_four_files() {
     }
 }
 
-#[test]
-fn the_folders_of_the_actors_crate_have_few_dependencies_on_each_other() {
-    let folder = |path: &Path| path.iter().next().map(PathBuf::from);
-    let arrows = arrows("actors").into_iter().map(|(from, to)| (folder(&from), folder(&to)));
-    let arrows: BTreeSet<_> = arrows.filter(|(from, to)| from != to).collect();
-    assert!(arrows.len() > 10, "the walk missed the uses");
-    assert!(arrows.len() <= ARROWS_MAX, "{} arrows: {arrows:?}", arrows.len());
-}
-
 /// Each pair of files of which the first uses a name of the second, through re-exports too.
-fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
+pub fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
     let is_nested = |other: &str| other != package && Path::new(other).starts_with(package);
     let is_own = |path: &PathBuf| !PACKAGES.iter().any(|other| is_nested(other) && path.starts_with(other));
     let sources = workspace::sources().into_iter().filter(is_own);

@@ -8,6 +8,7 @@ mod dependency_reasons;
 mod document_paths;
 mod exceptions;
 mod extending;
+mod layers;
 mod lints;
 mod log_fields;
 mod no_rocksdb;

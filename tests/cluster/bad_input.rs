@@ -7,9 +7,9 @@ use cartwheel::message::client::Store;
 use cartwheel::message::client::{Get, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::frame::Flags;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState};
-use cartwheel::message::layout::LayoutPull;
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
+use cartwheel::ring::messages::LayoutPull;
 use cartwheel::version::{Attributes, RequestId};
 
 use crate::cluster::with_nodes;

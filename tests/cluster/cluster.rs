@@ -8,7 +8,7 @@ use std::time::Duration;
 use actix::System;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::membership::Bootstrap;
+use cartwheel::gossip::membership::Bootstrap;
 use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::Identity;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use cartwheel::limits::{EXTENSION_CALL_BYTES_MAX, EXTENSION_CALLS_MAX, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Flags;
-use cartwheel::message::layout::LayoutPull;
 use cartwheel::message::{Message, decode, encode};
+use cartwheel::ring::messages::LayoutPull;
 use cartwheel_client::Client;
 
 use crate::cluster::{Cluster, with_extensions};

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::limits::ANSWER_VALUES_LEN_MAX;
 use cartwheel::message::client::{Get, Got, RequestError};
 use cartwheel::message::frame::Flags;
 use cartwheel::message::{Message, decode, encode};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::store::{Batch, Committer, Durability, Family, StoredKey, Submission, Ticket};
 use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 use cartwheel_client::Context;

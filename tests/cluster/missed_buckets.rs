@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::LayoutState;
 use cartwheel::message::client::PeerStatus;
-use cartwheel::message::layout::{LayoutPull, LayoutPush};
 use cartwheel::message::{Message, decode, encode};
+use cartwheel::ring::layout::LayoutState;
+use cartwheel::ring::messages::{LayoutPull, LayoutPush};
 use cartwheel_client::Client;
 
 use crate::cluster::{Cluster, with_nodes};

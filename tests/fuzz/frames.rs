@@ -4,7 +4,7 @@
 
 use bytes::BytesMut;
 use cartwheel::admission::read_hello;
-use cartwheel::auth::{audited, bucket_of};
+use cartwheel::cluster::auth::{audited, bucket_of};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel::message::frame::{Frame, Parsed};

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::message::{Encoding, Path};
 use cartwheel::message::{Kind, decode_value};
+use cartwheel::ring::layout::{Layout, LayoutState};
 use rmpv::Value;
 
 use crate::examples::{self, Example, Part};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::message::client::Sibling;
-use cartwheel::register::{
+use cartwheel::consensus::register::{
     Applied, Change, EntryChanges, ItemReply, Operation, Payload, Port, PortRules, PortWrite, Verdict, WriteTime,
     WriteUse,
 };
+use cartwheel::message::client::Sibling;
 use cartwheel::version::RequestId;
 use cartwheel_items::{
     Action, CapacityDetail, Condition, Invalid, Item, ItemWrite, ReturnValues, Returns, Scope, Update, WriteOutcome,
@@ -41,7 +41,7 @@ fn the_replies_and_the_records_of_items_keep_their_form() {
     assert!(record.windows(OUTCOME.len()).any(|bytes| bytes == OUTCOME));
     HexFile::new(
         "item",
-        "The reply to Operation::WriteItem, and its record: src/register/item_reply.rs, item_outcomes.rs.",
+        "The reply to Operation::WriteItem, and its record: src/consensus/register/item_reply.rs, item_outcomes.rs.",
     )
     .section("reply: an outcome and index entries", &encoded(&reply()))
     .section("reply: a retry that returns nothing", &encoded(&ItemReply::default()))

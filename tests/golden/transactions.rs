@@ -4,23 +4,23 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::cdc::{Control, Segment, segment_key};
+use cartwheel::consensus::cdc::{Control, Segment, segment_key};
+use cartwheel::consensus::messages::register::AcceptorRequest;
+use cartwheel::consensus::messages::transaction::{
+    AddressedStep, AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply,
+    TransactionRecord,
+};
+use cartwheel::consensus::register::{
+    Ballot, Change, DedupPolicy, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange,
+};
+use cartwheel::consensus::register::{Outcome, Payload};
 use cartwheel::entropy::Entropy;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::client::{Expiry, ItemAction, ItemCondition, ItemFailure, ItemResult, Sibling};
-use cartwheel::message::register::AcceptorRequest;
-use cartwheel::message::transaction::{
-    AddressedStep, AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply,
-    TransactionRecord,
-};
 use cartwheel::message::{decode_value, encode};
 use cartwheel::node::{NodeId, OperationId, ShardId};
-use cartwheel::register::{
-    Ballot, Change, DedupPolicy, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange,
-};
-use cartwheel::register::{Outcome, Payload};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{Durability, SliceId, StoredKey};
 use cartwheel::time::WallTime;
@@ -43,7 +43,7 @@ const ROUND: Round = Round(1);
 
 #[test]
 fn steps_and_their_replies_keep_their_form() {
-    let comment = "The bytes of Operation::TransactionStep and of its reply: src/message/transaction.rs.";
+    let comment = "The bytes of Operation::TransactionStep and of its reply: src/consensus/messages/transaction.rs.";
     let mut file = HexFile::new("transaction_step", comment);
     for (label, step) in steps() {
         let bucket = if matches!(step, Step::Record(..)) { RECORDS } else { BUCKET };
@@ -74,7 +74,8 @@ fn intents_keep_their_form() {
         ("a delete", vec![store("milk"), prepare(Change::Delete)]),
         ("a check", vec![store("milk"), prepare(Change::Nothing)]),
     ];
-    let mut file = HexFile::new("intent", "The record of a register that has an intent: src/register/intent.rs.");
+    let mut file =
+        HexFile::new("intent", "The record of a register that has an intent: src/consensus/register/intent.rs.");
     for (label, changes) in forms {
         let bytes = written_by(changes);
         let record = Record::decode(&bytes).unwrap();
@@ -95,7 +96,8 @@ fn transaction_records_keep_their_form() {
         ("finished", vec![begin(), decide(committed()), RecordStep::Finish], Some(finished)),
         ("failed", vec![begin(), decide(failed())], Some(failed())),
     ];
-    let comment = "The record of a register that holds a transaction record: src/register/transaction_record.rs.";
+    let comment =
+        "The record of a register that holds a transaction record: src/consensus/register/transaction_record.rs.";
     let mut file = HexFile::new("transaction_record", comment);
     for (label, steps, decision) in forms {
         let changes =
@@ -124,11 +126,11 @@ fn histories_keep_their_form() {
         newest_ms: NOW.0,
         closed_ms: NOW.0 - 1,
         after_ms: NOW.0 - 2,
-        beginning: cartwheel::cdc::Beginning::At(NOW.0 - 3),
+        beginning: cartwheel::consensus::cdc::Beginning::At(NOW.0 - 3),
         outboxes,
     };
     let (intents, timestamp_ms) = (Vec::new(), Some(NOW.0));
-    HexFile::new("history", "The parts of a history: src/register/outbox.rs, src/cdc/segment.rs.")
+    HexFile::new("history", "The parts of a history: src/consensus/register/outbox.rs, src/consensus/cdc/segment.rs.")
         .section("a register with two changes in its outbox", &record)
         .section("a segment", &encoded(&segment))
         .section("the key of a segment", &segment_key(12))

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{Grant, List, MemberChange, RequestError, Role, UserEdit};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS};
 use cartwheel::message::{Message, encode};

@@ -1,8 +1,8 @@
 //! Cold copies of data directories that run beside their original.
 
 use cartwheel::cluster::VOTE_KEY;
-use cartwheel::layout::LayoutState;
-use cartwheel::membership::MemberList;
+use cartwheel::gossip::membership::MemberList;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel_storage::OfflineStore;
 use tokio::process::Command;
 

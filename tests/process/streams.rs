@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use cartwheel::layout::Phase;
 use cartwheel::message::client::JobDescription;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, JobChange, JobKind};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cartwheel::consensus::messages::register::{AcceptReason, AcceptorReply, AcceptorRequest};
+use cartwheel::consensus::register::{
+    Ballot, Change, DedupPolicy, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage,
+};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::Expiry;
-use cartwheel::message::register::{AcceptReason, AcceptorReply, AcceptorRequest};
-use cartwheel::register::{
-    Ballot, Change, DedupPolicy, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage,
-};
 use cartwheel::replica::{Action, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::{Moment, WallTime};

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::gc::{SliceClock, SliceClocks};
+use cartwheel::anti_entropy::gc::{SliceClock, SliceClocks};
+use cartwheel::anti_entropy::merkle::TreeNode;
+use cartwheel::anti_entropy::repair::{Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::merkle::TreeNode;
-use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply};
 use cartwheel::replica::{Action, ClientWrite, PulledRecord, RecordReply, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::WallTime;

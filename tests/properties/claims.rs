@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::claim::{Candidate, ClaimRequest, claim};
 use proptest::prelude::*;
 use proptest::sample::Index;
 

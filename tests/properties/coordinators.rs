@@ -7,10 +7,10 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
-use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{Get, Operation, Put, QuorumOptions};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::time::Moment;
 use cartwheel::version::{ConflictRule, ContextSecret, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 

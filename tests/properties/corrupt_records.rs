@@ -1,9 +1,10 @@
 //! Records whose checksum is wrong, and what their replica forgets with them (rule 1).
 
 use bytes::Bytes;
-use cartwheel::merkle::TreeNode;
+use cartwheel::anti_entropy::merkle::TreeNode;
 use cartwheel::node::NodeId;
-use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaError, ReplicaReply};
+use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaReply};
+use cartwheel::store::ReplicaError;
 use cartwheel::store::StoredKey;
 use cartwheel::version::{History, Origin, Record};
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::coordination::listing::{Listing, ListingStep};
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Layout, LayoutMember};
-use cartwheel::listing::{Listing, ListingStep};
 use cartwheel::message::client::{List, RequestError};
-use cartwheel::message::replica::ReplicaListed;
 use cartwheel::node::NodeId;
+use cartwheel::replica::messages::ReplicaListed;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::time::Moment;
 use proptest::prelude::*;
 

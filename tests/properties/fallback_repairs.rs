@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use cartwheel::coordination::{Coordinator, Effect};
-use cartwheel::layout::View;
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{RecordReply, ReplicaError, ReplicaReply};
+use cartwheel::replica::{RecordReply, ReplicaReply};
+use cartwheel::ring::layout::View;
+use cartwheel::store::ReplicaError;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ConflictRule;
 

@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::gc::SliceClock;
 use cartwheel::coordination::{ClientRequest, Coordinator, Effect, KeyRequest, Known, Missed};
-use cartwheel::gc::SliceClock;
-use cartwheel::layout::View;
 use cartwheel::limits::REPLICA_CREDITS;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaError, ReplicaReply};
+use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaReply};
+use cartwheel::ring::layout::View;
 use cartwheel::ring::{Ring, Target};
+use cartwheel::store::ReplicaError;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ConflictRule, Dot, Origin};
 

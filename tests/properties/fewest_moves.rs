@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::claim::{Candidate, ClaimRequest, claim};
 use proptest::prelude::*;
 
 /// A cluster of equal nodes in zones of equal size, so that everybody's share is plain.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::coordination::{Coordinator, Effect, Missed};
 use cartwheel::hints::{HintBounds, HintCounts, HintQuota};
-use cartwheel::layout::View;
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{
-    Action, Command, Delivery, Prepared, RecordReply, ReplicaError, ReplicaReply, ReplicaReply::Stored,
-};
+use cartwheel::replica::ReplicaReply::Stored;
+use cartwheel::replica::{Action, Command, Delivery, Prepared, RecordReply, ReplicaReply};
+use cartwheel::ring::layout::View;
 use cartwheel::store::Durability;
+use cartwheel::store::ReplicaError;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ConflictRule, Context};
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cartwheel::gc::SliceClock;
+use cartwheel::anti_entropy::gc::SliceClock;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::node::{NodeId, OperationId, ShardId};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::gc::{SliceClock, SliceClocks};
+use cartwheel::anti_entropy::gc::{SliceClock, SliceClocks};
 use cartwheel::limits::COUNTERS_KEPT_MAX;
 use cartwheel::replica::{Action, ClientWrite, RecordReply, ReplicaReply};
 use cartwheel::time::WallTime;

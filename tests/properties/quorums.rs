@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::quorum::{Places, QuorumState, Tracker, majority};
+use cartwheel::ring::quorum::{Places, QuorumState, Tracker, majority};
 use proptest::prelude::*;
 
 /// The places; the owner sets are drawn from them, so that they overlap.

@@ -5,7 +5,8 @@ use cartwheel::coordination::Effect;
 use cartwheel::limits::{BURST_ANSWER_BYTES_MAX, LOADS_MAX, OPERATION_BYTES_MAX, RECORD_LEN_MAX};
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::node::OperationId;
-use cartwheel::replica::{Action, RecordReply, ReplicaError, ReplicaReply};
+use cartwheel::replica::{Action, RecordReply, ReplicaReply};
+use cartwheel::store::ReplicaError;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, KeyRequest};
-use cartwheel::layout::{Epoch, Layout, LayoutMember, Phase, View};
 use cartwheel::message::client::{Get, QuorumOptions};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{RecordReply, ReplicaReply};
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Epoch, Layout, LayoutMember, Phase, View};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ContextSecret, History, Origin, Record};
 

@@ -4,21 +4,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::admission::usage::OutOfSpace;
 use cartwheel::bucket::Bucket;
+use cartwheel::consensus::messages::register::AcceptorRequest;
+use cartwheel::consensus::register::{
+    self, Change, DedupPolicy, Port, PortRules, PortWrite, Proposal, Proposed, Round, Stage, WriteUse,
+};
 use cartwheel::coordination::{Effect, KeyRequest};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::layout::Layout;
 use cartwheel::message::client::{Operation, Put, RequestError};
-use cartwheel::message::register::AcceptorRequest;
 use cartwheel::node::NodeId;
-use cartwheel::register::{
-    self, Change, DedupPolicy, Port, PortRules, PortWrite, Proposal, Proposed, Round, Stage, WriteUse,
-};
 use cartwheel::replica::{Action, ReplicaReply};
+use cartwheel::ring::layout::Layout;
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::usage::OutOfSpace;
 use cartwheel::version::{ConflictRule, RequestId, Stamp};
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
 use cartwheel_redis::{Call, KeyCommand};

@@ -2,7 +2,7 @@
 //! ends with the rule, and most also as it would end without, so that the rule is seen to matter.
 
 use bytes::Bytes;
-use cartwheel::quorum::{Places, QuorumState, Tracker};
+use cartwheel::ring::quorum::{Places, QuorumState, Tracker};
 use cartwheel::time::WallTime;
 use cartwheel::version::{
     ConflictRule, Context, Dot, Extras, History, Origin, Record, RequestId, Stamp, Value, Version,

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
-use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::store::StoredKey;
 use proptest::prelude::*;
 

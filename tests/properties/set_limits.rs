@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::ValueType;
-use cartwheel::crdt::set;
 use cartwheel::limits::RECORD_LEN_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::replica::{Action, ClientWrite, ReplicaReply, Terms, Update};
 use cartwheel::time::WallTime;
+use cartwheel::version::crdt::set;
 use cartwheel::version::{Context, Record, RequestId};
 
 use crate::lone_replica::{World, key};

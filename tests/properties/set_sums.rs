@@ -1,6 +1,6 @@
 //! Two sets of fingerprints show their difference by two sums.
 
-use cartwheel::repair::{Difference, SetSums};
+use cartwheel::anti_entropy::repair::{Difference, SetSums};
 use proptest::prelude::*;
 
 fn difference(first: &[u64], second: &[u64]) -> Option<Difference> {

@@ -1,7 +1,7 @@
 //! The load of a failed node falls on those that share partitions with it.
 
-use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::claim::{Candidate, ClaimRequest, claim};
 
 const PARTITIONS: usize = 1024;
 const DEPTH: usize = 3;

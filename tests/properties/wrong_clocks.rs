@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::coordination::{Coordinator, Effect, KeyRequest};
+use cartwheel::gossip::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::message::client::{Delete, QuorumOptions, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::time::{Moment, WallTime};

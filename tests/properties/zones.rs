@@ -5,13 +5,13 @@ use std::sync::Arc;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, Coordinator, Effect, KeyRequest};
-use cartwheel::layout::claim::Candidate;
-use cartwheel::layout::{Epoch, Layout, LayoutState, Phase};
 use cartwheel::message::client::{Get, Put, QuorumOptions, RequestError};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::quorum::QuorumKind;
 use cartwheel::replica::{Prepared, RecordReply, ReplicaReply};
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::claim::Candidate;
+use cartwheel::ring::layout::{Epoch, Layout, LayoutState, Phase};
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ConflictRule;
 

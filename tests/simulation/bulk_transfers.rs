@@ -1,8 +1,8 @@
 //! Streams, ingestion and the drop of slices.
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::MemberChange;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::NodeId;
 use cartwheel_simulation::{Simulation, millis, secs};
 

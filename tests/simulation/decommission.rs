@@ -1,7 +1,7 @@
 //! Nodes that leave while they are cut off or down.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{Fault, MachineFault, Simulation, links, millis, secs};
 

@@ -1,6 +1,6 @@
 //! A cluster that begins with one node and grows, while clients read and write.
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RequestError, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{

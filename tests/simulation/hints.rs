@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{HintsForOwner, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};

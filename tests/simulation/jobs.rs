@@ -2,9 +2,9 @@
 
 use std::num::NonZeroU64;
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::MemberChange;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState, NodeId};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 

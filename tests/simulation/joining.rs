@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::membership::{Member, MemberState};
+use cartwheel::gossip::membership::{Member, MemberState};
 use cartwheel::message::client::{PeerStatus, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel::store::StoreOperation;

@@ -1,7 +1,7 @@
 //! Nodes leave and join again while clients work.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{
     Fault, RetryPolicy, Simulation, WriteJournal, change_layouts, change_member, millis, secs, work,

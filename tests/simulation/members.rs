@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::membership::{Beat, Gossip, Life};
+use cartwheel::gossip::membership::{Beat, Gossip, Life};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 

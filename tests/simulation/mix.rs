@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::available_parallelism;
 
 use cartwheel::bucket::{BucketDurability, ValueType};
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{
     BucketEdit, Condition, DatabaseEdit, Expiry, JobChange, Operation, StagedChange, UserEdit,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::failure::PeerState;
+use cartwheel::gossip::failure::PeerState;
 use cartwheel::message::client::{PeerStatus, StatusDescription};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::StagedChange;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{BucketPolicy, Client, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
 

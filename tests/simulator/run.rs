@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{allow_users_without_tls, switch_read_repair};
-use cartwheel::layout::LayoutState;
 use cartwheel::limits::N_DEFAULT;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel::store::Family;
 use cartwheel_actors::extension::Extension;
 use toml::Table;

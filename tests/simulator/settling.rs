@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel::background::CompactionPhase;
-use cartwheel::layout::LayoutState;
 use cartwheel::message::client::JobKind;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel::store::index::TombstoneEntry;
 use cartwheel::store::{Family, StoredKey};
 use cartwheel::time::WallTime;

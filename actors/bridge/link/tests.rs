@@ -2,7 +2,7 @@
 
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::layout::LayoutPull;
+use cartwheel::ring::messages::LayoutPull;
 use cartwheel::version::SecretDigest;
 
 use super::*;

@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cartwheel::auth::node_of;
 use cartwheel::config::TlsMode;
 use cartwheel::message::client::TlsStatus;
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::node_of;
 use cartwheel::time::WallTime;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::timeout;

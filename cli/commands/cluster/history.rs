@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use cartwheel::layout::{EpochRecord, MemberEvent};
+use cartwheel::ring::layout::{EpochRecord, MemberEvent};
 use indicatif::HumanDuration;
 
 use crate::output;

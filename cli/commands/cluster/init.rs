@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf, absolute};
 
-use cartwheel::auth::Users;
 use cartwheel::config::{Config, founding_version_as_toml, host_of};
-use cartwheel::layout::partitions_for;
 use cartwheel::message::client::MemberDescription;
 use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Users;
+use cartwheel::ring::layout::partitions_for;
 use clap::{Args, ValueHint};
 
 use crate::certificates::{self, Authority, DAYS};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use cartwheel::layout::{MemberEvent, Phase, View};
 use cartwheel::message::client::{ClusterDescription, JobDescription};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::{MemberEvent, Phase, View};
 use cartwheel_client::{Client, JobKind};
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
 
@@ -141,7 +141,7 @@ impl Drop for TransferBar {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use cartwheel::membership::MemberState;
+    use cartwheel::gossip::membership::MemberState;
     use cartwheel::message::client::ClusterMember;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::ClusterMember;
 use cartwheel_client::{Client, Error};
 use futures::future::select_all;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, ValueType, is_of_nodes};
-use cartwheel::crdt::{counter, map};
 use cartwheel::key::BucketId;
 use cartwheel::time::WallTime;
+use cartwheel::version::crdt::{counter, map};
 use cartwheel::version::{Context, ContextError, ContextSecret, Record, RecordError};
 use cartwheel_client::{Client, Error, FieldType};
 use serde::Serialize;

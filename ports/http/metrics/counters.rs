@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
-use cartwheel::failure::PeerState;
+use cartwheel::gossip::failure::PeerState;
 use cartwheel::message::client::{CountersDescription, HintsForOwner};
 use cartwheel::store::DiskUsage;
 use prometheus_client::metrics::MetricType;

@@ -1,8 +1,8 @@
 //! The metrics that only a node's own `/metrics` has: those of its process, store, jobs and certificates.
 
-use cartwheel::failure::Sickness;
-use cartwheel::layout::Phase;
+use cartwheel::gossip::failure::Sickness;
 use cartwheel::message::client::{JobDescription, JobState, StatusDescription};
+use cartwheel::ring::layout::Phase;
 use cartwheel::store::{CommitStats, StoreStats};
 use cartwheel_actors::NodeStats;
 use prometheus_client::metrics::MetricType::{Counter, Gauge, Histogram};

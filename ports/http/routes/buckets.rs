@@ -8,7 +8,7 @@ use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
 };
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::units::{self, BadUnit};
 use cartwheel::version::ConflictRule;
 use cartwheel_items::Members;

@@ -1,6 +1,6 @@
 //! Probes and metrics.
 
-use cartwheel::health::{Health, HealthReport, Observations, StopVerdict, Verdict};
+use cartwheel::cluster::health::{Health, HealthReport, Observations, StopVerdict, Verdict};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketList, Cluster, Counters, RequestError, Ring, Status};
 use hyper::{Method, StatusCode};

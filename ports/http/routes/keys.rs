@@ -5,7 +5,7 @@ use cartwheel::bucket::ValueType;
 use cartwheel::message::Message;
 use cartwheel::message::client::Part;
 use cartwheel::message::client::{Get, Got, Locate, Located, QuorumOptions, RequestError, Sibling};
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel_actors::KeyCall;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};

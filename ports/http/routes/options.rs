@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::message::client::Expiry;
 use cartwheel::message::client::QuorumOptions;
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::time::WallTime;
 use cartwheel_actors::KeyCall;
 use hyper::Method;

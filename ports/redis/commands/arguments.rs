@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use cartwheel::register::parse_integer;
+use cartwheel::consensus::register::parse_integer;
 
 use crate::glob::Glob;
 use crate::reply::Failure;

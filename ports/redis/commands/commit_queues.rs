@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use cartwheel::auth::Principal;
 use cartwheel::key::BucketId;
+use cartwheel::ring::layout::Principal;
 
 /// The most transactions that share a commit.
 const GROUP_MAX: usize = 128;

@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::coordination::transaction::KeyLocks;
 use cartwheel::message::client::{ItemAction, RequestError, Transact, TransactItem};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::transaction::KeyLocks;
 use cartwheel::version::RequestId;
 
 use crate::retries::{TIME_TO_RETRY, TIME_TO_START};

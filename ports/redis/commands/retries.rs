@@ -2,9 +2,9 @@
 
 use crate::group::{Group, GroupOutcome};
 use crate::table::Flag;
+use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
 use std::time::Duration;
 
 /// The time that a first attempt needs. A write with less time would end in doubt.
@@ -72,7 +72,7 @@ mod tests {
     const TIMED_OUT: GroupOutcome = Err(RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: 10 });
 
     fn is_transient(group: &Group, outcome: &GroupOutcome) -> bool {
-        let mut retries = cartwheel::retries::Retries::<()>::new(policy(Duration::from_secs(4)), 1);
+        let mut retries = cartwheel::coordination::retries::Retries::<()>::new(policy(Duration::from_secs(4)), 1);
         let failed = vec![Err(outcome.as_ref().unwrap_err().clone())];
         retries.advance(failed, Duration::ZERO, |_, error| rule_of_group(group, error, false)).is_some()
     }

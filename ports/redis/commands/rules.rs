@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::consensus::register::{Applied, Payload, PortRules, PortWrite, Verdict, WriteTime};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{Put, RequestError, Sibling};
 use cartwheel::message::{Message, encode};
-use cartwheel::register::{Applied, Payload, PortRules, PortWrite, Verdict, WriteTime};
 use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 

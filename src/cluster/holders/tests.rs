@@ -2,10 +2,11 @@ use std::sync::Arc;
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::cluster::{LayoutProgress, Reports};
-use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
-use crate::membership::{Life, Member, MemberState, Profile, ProfileVersion, PublishedProfile};
+use crate::cluster::Reports;
+use crate::gossip::membership::{Life, Member, MemberState, Profile, ProfileVersion, PublishedProfile};
 use crate::node::IncarnationId;
+use crate::ring::layout::LayoutProgress;
+use crate::ring::layout::{Layout, LayoutMember, LayoutState, Phase};
 
 fn founded(members: u64, version: u16) -> Ring {
     let member = |id| LayoutMember { node: NodeId(id), client: String::new(), bridge: String::new() };

@@ -1,11 +1,11 @@
 use super::*;
 use crate::cluster::{NewBucket, PlanError};
 use crate::entropy::Entropy;
+use crate::gossip::membership::{Member, MemberList, MemberState};
 use crate::key::BucketId;
-use crate::layout::{Layout, LayoutMember, Phase};
-use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::{BucketEdit, BucketUpdate, RestoreBegin};
-use crate::quorum::QuorumKind;
+use crate::ring::layout::{Layout, LayoutMember, Phase};
+use crate::ring::quorum::QuorumKind;
 use crate::time::WallTime;
 use crate::version::{ConflictRule, Generation};
 

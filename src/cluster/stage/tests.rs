@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::layout::{Epoch, Layout, LayoutState, Phase};
 use crate::message::client::StagedChange::{Capacity, Clear, RemoveWithData, Replace, Zone};
+use crate::ring::layout::{Epoch, Layout, LayoutState, Phase};
 
 const NEW: NodeId = NodeId(6);
 
@@ -20,7 +20,7 @@ fn list() -> MemberList {
 /// The members have their fair shares.
 fn ring() -> Ring {
     let member =
-        |node| crate::layout::LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
+        |node| crate::ring::layout::LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let mut first = list();
     first.merge(staged_state(&first, NodeId(5), MemberState::Leaving));
     let layout = Layout::first((1..=5).map(member).collect(), 6);
@@ -39,8 +39,8 @@ fn with_new_address(mut list: MemberList) -> MemberList {
     list
 }
 
-fn published() -> crate::membership::PublishedProfile {
-    use crate::membership::{Life, Profile, ProfileVersion, PublishedProfile};
+fn published() -> crate::gossip::membership::PublishedProfile {
+    use crate::gossip::membership::{Life, Profile, ProfileVersion, PublishedProfile};
     let life = Life::first(crate::node::IncarnationId(1));
     PublishedProfile {
         version: ProfileVersion { life, change: 0 },

@@ -7,14 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::dispatch::Proposer;
+use crate::consensus::register::Stage;
 use crate::coordination::machine::Coordinator;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::{KeyHash, PartitionId, shard_of};
 use crate::keyspace::Keyspace;
-use crate::layout::Phase;
 use crate::node::ShardId;
-use crate::register::Stage;
+use crate::ring::layout::Phase;
 use crate::ring::{Ring, Target};
 use crate::store::SliceId;
 use crate::time::{Moment, WallTime};

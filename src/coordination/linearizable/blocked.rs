@@ -5,12 +5,12 @@ use std::time::Duration;
 use super::dispatch::Proposer;
 use super::request::Request;
 use super::state::Blocked;
+use crate::consensus::messages::transaction::{IntentOwner, KeyAddress};
 use crate::coordination::step::Effect;
+use crate::coordination::transaction::UnresolvedTransaction;
 use crate::limits::{FORWARD_CREDIT_BYTES, FORWARD_CREDITS};
 use crate::message::client::RequestError;
-use crate::message::transaction::{IntentOwner, KeyAddress};
 use crate::store::StoredKey;
-use crate::transaction::UnresolvedTransaction;
 
 /// An intent normally lasts two writes. After this time, its coordinator is probed, and the requests look at the key again,
 /// since another proposer may have resolved the intent.

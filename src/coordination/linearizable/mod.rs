@@ -1,4 +1,4 @@
-//! The coordinator as the proposer of linearizable buckets (CONSENSUS.md). The rules of a register are in `register/`.
+//! The coordinator as the proposer of linearizable buckets (CONSENSUS.md). The rules of a register are in `consensus/register/`.
 //!
 //! The path of a request:
 //!

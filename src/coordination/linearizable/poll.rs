@@ -12,12 +12,12 @@
 
 use bytes::Bytes;
 
+use crate::consensus::messages::register::{AcceptorReply, AcceptorRequest};
+use crate::consensus::register::{Ballot, RecoveryState, Round, Voters};
 use crate::failpoints::{self, PlantedBug};
-use crate::message::register::{AcceptorReply, AcceptorRequest};
-use crate::quorum::Places;
-use crate::register::{Ballot, RecoveryState, Round, Voters};
-use crate::replica::ReplicaError;
 use crate::ring::Target;
+use crate::ring::quorum::Places;
+use crate::store::ReplicaError;
 use crate::time::{Moment, WallTime};
 
 /// How a poll has ended.
@@ -214,9 +214,9 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Layout, LayoutMember};
     use crate::node::NodeId;
     use crate::ring::Ring;
+    use crate::ring::layout::{Layout, LayoutMember};
 
     fn poll() -> Poll {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };

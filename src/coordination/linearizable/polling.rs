@@ -12,18 +12,19 @@ use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
 use super::request::Request;
 use super::state::{Phase, Purpose, Task};
+use crate::consensus::messages::register::{AcceptorItem, AcceptorReply, AcceptorRequest};
+use crate::consensus::register::{Proposed, Stage};
 use crate::coordination::peers::NoCredit;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::{Concern, LATE_AFTER};
-use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest};
-use crate::message::replica::Address;
+use crate::gossip::failure::{Concern, LATE_AFTER};
 use crate::node::{NodeId, OperationId};
-use crate::quorum::Places;
-use crate::register::{Proposed, Stage};
-use crate::replica::{Action, Command, ReplicaError, ReplicaReply};
+use crate::replica::{Action, Command, ReplicaReply};
 use crate::ring::Target;
+use crate::ring::quorum::Places;
+use crate::store::Address;
 use crate::store::Durability;
+use crate::store::ReplicaError;
 
 impl<C> Proposer<'_, C> {
     /// Registers a poll, and sends its first `action` to the local replica.

@@ -28,18 +28,19 @@ use super::poll::{Decision, Poll};
 use super::request::Request;
 use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use super::table::retry_window_ms;
+use crate::admission::usage::OutOfSpace;
+use crate::consensus::messages::register::AcceptorRequest;
+use crate::consensus::register::{DedupPolicy, LeaseClock, Outcome, Port, Proposal, Register, Round, Voters};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::{Rank, Sickness};
+use crate::gossip::failure::{Rank, Sickness};
 use crate::limits::TRANSACTION_OUTCOME_KEPT;
 use crate::message::client::{ExplainStep, RequestError};
-use crate::message::register::AcceptorRequest;
-use crate::register::{DedupPolicy, LeaseClock, Outcome, Port, Proposal, Register, Round, Voters};
-use crate::replica::{Action, ReplicaError};
+use crate::replica::Action;
 use crate::ring::Target;
 use crate::store::DiskUsage;
+use crate::store::ReplicaError;
 use crate::time::WallTime;
-use crate::usage::OutOfSpace;
 use crate::version::Record;
 
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.

@@ -10,19 +10,19 @@ use std::sync::Arc;
 use super::poll::Poll;
 use super::table::{Table, needs_update_item, not_a_table};
 use crate::bucket::Bucket;
+use crate::consensus::messages::transaction::{AddressedStep, OnConflict, Step};
+use crate::consensus::register::{
+    Ballot, Change, Guard, Operation, Outcome, Payload, Port, PortRules, PortWrite, TransactionChange, Verdict,
+    WriteUse,
+};
 use crate::coordination::client_write::{check_store, check_value, wrong_type};
 use crate::coordination::request::KeyRequest;
 use crate::message::client::{
     self, ClientReply, Condition, Deleted, ErrorKind, Expiry, Explain, Get, Got, ItemAction, ItemCondition, Part, Put,
     PutDone, RequestError, Sibling, Store,
 };
-use crate::message::transaction::{AddressedStep, OnConflict, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
-use crate::register::{
-    Ballot, Change, Guard, Operation, Outcome, Payload, Port, PortRules, PortWrite, TransactionChange, Verdict,
-    WriteUse,
-};
 use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret, RequestId, Stamp};

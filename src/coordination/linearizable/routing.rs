@@ -9,12 +9,12 @@
 //! a sick sender.
 
 use super::request::Request;
+use crate::consensus::register::Voters;
 use crate::coordination::machine::Coordinator;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::{Concern, Rank};
+use crate::gossip::failure::{Concern, Rank};
 use crate::message::client::RequestError;
 use crate::node::NodeId;
-use crate::register::Voters;
 use crate::time::Moment;
 
 /// Where a request goes next.

@@ -11,12 +11,12 @@ use bytes::Bytes;
 
 use super::poll::Poll;
 use super::request::Request;
+use crate::consensus::messages::register::AcceptReason;
+use crate::consensus::messages::transaction::IntentOwner;
+use crate::consensus::register::{LeaseClock, Outcome, Round, Stage, SteadyTime};
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
-use crate::message::register::AcceptReason;
-use crate::message::transaction::IntentOwner;
 use crate::node::{NodeId, OperationId, ShardId};
-use crate::register::{LeaseClock, Outcome, Round, Stage, SteadyTime};
 use crate::store::{SliceId, StoredKey};
 use crate::time::{Moment, WallTime};
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
+use crate::consensus::register::{Change, Port, PortWrite, WriteUse};
 use crate::coordination::client_write::check_value;
 use crate::message::client::{Expiry, RequestError};
-use crate::register::{Change, Port, PortWrite, WriteUse};
 use crate::ring::Target;
 use crate::time::WallTime;
 use crate::version::RequestId;

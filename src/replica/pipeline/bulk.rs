@@ -3,13 +3,13 @@
 use bytes::Bytes;
 
 use super::{OpenBatch, Pipeline};
+use crate::admission::usage::LiveLen;
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
 use crate::replica::command::{Command, Effect, ReplicaReply};
 use crate::store::index::TombstoneEntry;
 use crate::store::{Bulk, Durability, StoredKey, Ticket, index, successor};
 use crate::time::WallTime;
-use crate::usage::LiveLen;
 use crate::version::{Record, RecordHeader};
 
 impl<A: Clone> Pipeline<A> {

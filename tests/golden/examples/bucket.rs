@@ -7,7 +7,7 @@ use cartwheel::message::client::{
     DatabaseEdit, HotKey, HotKeys, HotKeysDescription, LargeKey, RequestCosts, SlowRequest, SlowRequests,
     SlowRequestsDescription,
 };
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 
 use super::{Example, reply, request};

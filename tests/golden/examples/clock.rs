@@ -1,6 +1,6 @@
 //! What nodes ask each other about their clocks.
 
-use cartwheel::message::clock::{ClockQuery, ClockReading};
+use cartwheel::gossip::messages::clock::{ClockQuery, ClockReading};
 
 use super::{Example, reply, request};
 

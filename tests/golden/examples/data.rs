@@ -6,7 +6,7 @@ use cartwheel::message::client::{
     Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Operation, Outcomes, Put, PutBatch, PutDone,
     QuorumOptions, RequestError, Sibling,
 };
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
 
 use super::{Example, explain, reply, request};

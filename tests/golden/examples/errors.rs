@@ -1,9 +1,9 @@
 //! The body of every error frame there is.
 
 use bytes::Bytes;
+use cartwheel::coordination::listing::CursorError;
 use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::key::BucketId;
-use cartwheel::listing::CursorError;
 use cartwheel::message::client::{ErrorKind, RequestError, Role, Sibling};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::node::NodeId;

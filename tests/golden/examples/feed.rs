@@ -1,15 +1,15 @@
 //! Watches, reads of change logs, and histories.
 
 use bytes::Bytes;
+use cartwheel::feed::messages::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, Wanted};
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketUpdate};
 use cartwheel::message::client::{
     ChangeCause, HistoryPage, HistoryRead, KeyChange, LaggingHistory, Status, StatusDescription,
 };
 use cartwheel::message::client::{ClosedHistory, HistoryClose, HistoryClosed};
 use cartwheel::message::client::{Event, EventKind, Get, Got, Part, Sibling, Watch, Watched, WatchedKeys};
-use cartwheel::message::feed::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, Wanted};
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel::version::LogId;
 
 use super::data::get;

@@ -1,10 +1,10 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::layout::{Growth, GrowthOutcome};
 use cartwheel::message::client::{Login, Password};
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
+use cartwheel::ring::layout::{Growth, GrowthOutcome};
 use cartwheel::store::StoreAge;
 use cartwheel::version::{Generation, SecretDigest};
 

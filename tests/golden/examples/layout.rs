@@ -1,26 +1,26 @@
 //! The members of a cluster, and how they agree on the next layout.
 
-use cartwheel::background::JobSettings;
 use cartwheel::bucket::Bucket;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::keyspace::{Keyspace, KeyspaceReplication, Replication};
-use cartwheel::layout::KeyspaceLayout;
-use cartwheel::layout::claim::Candidate;
-use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
-use cartwheel::layout::{
-    Epoch, EpochRecord, FormerHolder, FormerMember, LayoutMember, LayoutNews, LayoutState, Lineage, MemberEvent,
-    Metadata, MetadataDelta, Phase, Revision, View,
-};
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{BucketQuorums, ClusterUpgrade, KeyspaceDescription, ReplicationChange};
 use cartwheel::message::client::{
     Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel, LayoutCommit,
     LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
-use cartwheel::message::layout::{
+use cartwheel::node::NodeId;
+use cartwheel::ring::layout::JobSettings;
+use cartwheel::ring::layout::KeyspaceLayout;
+use cartwheel::ring::layout::claim::Candidate;
+use cartwheel::ring::layout::paxos::{Accepted, Ballot, Promise, Refused};
+use cartwheel::ring::layout::{
+    Epoch, EpochRecord, FormerHolder, FormerMember, LayoutMember, LayoutNews, LayoutState, Lineage, MemberEvent,
+    Metadata, MetadataDelta, Phase, Revision, View,
+};
+use cartwheel::ring::messages::{
     CancelVote, LayoutAccept, LayoutAcceptDelta, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutPushDelta,
     LayoutRemove, LayoutSince, Readiness, ReadinessQuery, Removal,
 };
-use cartwheel::node::NodeId;
 use cartwheel::store::DiskUsage;
 use cartwheel::time::WallTime;
 
@@ -278,7 +278,7 @@ pub fn epoch() -> Epoch {
         decommissioned: vec![FormerMember { node: NodeId(2), since: 2 }],
         candidates: vec![Candidate { node: NodeId(1), capacity: 1, zone: "rack-1".to_owned() }],
         history: vec![record()],
-        growths: vec![super::hello::growth(cartwheel::layout::GrowthOutcome::Open)],
+        growths: vec![super::hello::growth(cartwheel::ring::layout::GrowthOutcome::Open)],
         metadata: Metadata {
             lost_slices: Default::default(),
             deleted_users: Default::default(),
@@ -286,12 +286,12 @@ pub fn epoch() -> Epoch {
             erase_before_ms: None,
             feeds: vec![(
                 cartwheel::key::BucketId(7),
-                cartwheel::layout::FeedState { nonce: 2, kept_from: 1_700_000_000 },
+                cartwheel::ring::layout::FeedState { nonce: 2, kept_from: 1_700_000_000 },
             )],
             was_restored: false,
             round_floor_ms: 1_800_000_000_500,
             deleted: vec![cartwheel::key::BucketId(9)],
-            users: cartwheel::auth::Users::default(),
+            users: cartwheel::ring::layout::Users::default(),
             restoring: None,
             revision: 2,
             buckets: vec![Bucket::default_bucket(3)].into(),

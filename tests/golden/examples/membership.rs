@@ -1,12 +1,12 @@
 //! What nodes tell each other of the members.
 
-use cartwheel::cluster::LayoutProgress;
-use cartwheel::layout::{Phase, View};
-use cartwheel::membership::{
+use cartwheel::gossip::membership::{
     Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
-use cartwheel::message::membership::{MembersCheck, MembersPull, MembersPulled, MembersPush};
+use cartwheel::gossip::messages::membership::{MembersCheck, MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
+use cartwheel::ring::layout::LayoutProgress;
+use cartwheel::ring::layout::{Phase, View};
 
 use super::{Example, ONLY_VERSION_1, reply, request};
 

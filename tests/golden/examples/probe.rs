@@ -1,8 +1,8 @@
 //! The pings of clients and the probes of peers, which find a sick node.
 
-use cartwheel::failure::Sickness;
+use cartwheel::gossip::failure::Sickness;
+use cartwheel::gossip::messages::probe::Probe;
 use cartwheel::message::client::{Ping, Pong};
-use cartwheel::message::probe::Probe;
 use cartwheel::node::NodeId;
 
 use super::{Example, reply, request};

@@ -1,15 +1,15 @@
 //! Partitioned buckets and their queries.
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::gc::SliceClock;
 use cartwheel::bucket::Bucket;
-use cartwheel::gc::SliceClock;
+use cartwheel::consensus::register::{RecoveryState, Stage};
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, Got, Queried, QueriedItem, Query, RequestError, Sibling,
 };
-use cartwheel::message::query::{QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm};
-use cartwheel::register::{RecoveryState, Stage};
+use cartwheel::replica::query_messages::{QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm};
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel::version::{Dot, Origin};
 
 use super::{Example, reply, request};

@@ -1,18 +1,18 @@
 //! Linearizable buckets.
 
-use cartwheel::key::{BucketId, PartitionId};
-use cartwheel::keyspace::Keyspace;
-use cartwheel::layout::View;
-use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
-use cartwheel::message::register::{
+use cartwheel::consensus::messages::register::{
     AcceptReason, AcceptWithOutcomes, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest,
     DedupHistoryPage, DedupHistoryPull, EvictedOutcome, OutcomePull, PromisesRaise, PromisesRaised, RecoveredPromises,
     SlicesLost,
 };
-use cartwheel::message::replica::Address;
+use cartwheel::consensus::register::{Ballot, RecoveryState, Round, Stage};
+use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::keyspace::Keyspace;
+use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::node::OperationId;
-use cartwheel::register::{Ballot, RecoveryState, Round, Stage};
-use cartwheel::replica::ReplicaError;
+use cartwheel::ring::layout::View;
+use cartwheel::store::Address;
+use cartwheel::store::ReplicaError;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
 use cartwheel::version::Stamp;
@@ -125,7 +125,7 @@ fn replies() -> [AcceptorReply; 5] {
 }
 
 fn key_requests() -> [AcceptorRequest; 2] {
-    use cartwheel::message::register::{AttemptOfWrite, KeyPromise, KeyRelease};
+    use cartwheel::consensus::messages::register::{AttemptOfWrite, KeyPromise, KeyRelease};
     let operation = cartwheel::node::OperationId { shard: 1, start: 2, slot: 3, reuses: 4 };
     let attempt = AttemptOfWrite { node: cartwheel::node::NodeId(2), operation };
     let request = cartwheel::version::RequestId::new(7);

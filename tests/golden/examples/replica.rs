@@ -1,19 +1,21 @@
 //! What nodes ask each other.
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::LeafSum;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Phase, View};
-use cartwheel::merkle::LeafSum;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, HintsWaiting, PutReason,
-    RelayedRecords, ReplicaGet, ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead,
-    ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
-};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{RecordReply, ReplicaError, Summary};
+use cartwheel::replica::messages::{
+    Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, HintsWaiting, PutReason, RelayedRecords,
+    ReplicaGet, ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaPut,
+    ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
+};
+use cartwheel::replica::{RecordReply, Summary};
+use cartwheel::ring::layout::{Phase, View};
+use cartwheel::store::Address;
 use cartwheel::store::DiskUsage;
+use cartwheel::store::ReplicaError;
 use cartwheel::time::WallTime;
 use cartwheel::version::Digest;
 

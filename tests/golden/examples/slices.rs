@@ -1,10 +1,10 @@
 //! Bulk reads and writes of a slice.
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::transfer::Page;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{KeyLogPage, KeyLogRead};
 use cartwheel::message::client::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
-use cartwheel::transfer::Page;
 
 use super::{Example, reply, request};
 

@@ -5,7 +5,7 @@ use cartwheel::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
     SiblingCounters, TransactionCounters,
 };
-use cartwheel::failure::PeerState;
+use cartwheel::gossip::failure::PeerState;
 use cartwheel::message::client::{
     AskExtension, BucketUsage, ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
     FoundingDescription, Hints, HintsDescription, HintsForOwner, LargeCollection, Locate, Located, MemberDescription,

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{LayoutState, Phase};
 use cartwheel::message::client::{
     AccessKey, BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, ExportedMetadata, ExportedUser,
     LaggingIndexes, MetadataExport, Operation, Password, Put, RequestError, Status, StatusDescription, UserChange,
     UserDescription, UserEdit, UserList,
 };
-use cartwheel::message::layout::LayoutPull;
+use cartwheel::ring::layout::{LayoutState, Phase};
+use cartwheel::ring::messages::LayoutPull;
 use cartwheel::table::{
     Index, IndexProjection, KeyAttribute, KeySchema, KeyType, StreamEnd, StreamView, TableSchema, TableStream,
     TimeToLive,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::consensus::messages::transaction::{AddressedStep, AttemptId, AttemptProbe, Step};
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{
@@ -10,7 +11,6 @@ use cartwheel::message::client::{
     Transacted,
 };
 use cartwheel::message::encode;
-use cartwheel::message::transaction::{AddressedStep, AttemptId, AttemptProbe, Step};
 use cartwheel::node::NodeId;
 use cartwheel::version::{Attributes, RequestId};
 

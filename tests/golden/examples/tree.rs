@@ -1,23 +1,24 @@
 //! Messages of anti-entropy.
 
 use bytes::Bytes;
-use cartwheel::gc::SliceClock;
+use cartwheel::admission::usage::Size;
+use cartwheel::admission::usage::SizesRead;
+use cartwheel::anti_entropy::gc::SliceClock;
+use cartwheel::anti_entropy::merkle::TreeNode;
+use cartwheel::anti_entropy::messages::{KeysPull, KeysPulled};
+use cartwheel::anti_entropy::messages::{
+    NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesShared, SliceClocksQuery, SliceClocksRead, TreeChildren,
+    TreeChildrenRead, TreeRoots, TreeRootsRead,
+};
+use cartwheel::anti_entropy::repair::SetSums;
 use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::layout::{Phase, View};
-use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::BucketSize;
 use cartwheel::message::hello::RebuildState;
-use cartwheel::message::tree::{KeysPull, KeysPulled};
-use cartwheel::message::tree::{
-    NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesRead, SizesShared, SliceClocksQuery, SliceClocksRead,
-    TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
-};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
-use cartwheel::repair::SetSums;
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel::store::{SliceId, StoreAge};
 use cartwheel::time::WallTime;
-use cartwheel::usage::Size;
 use cartwheel::version::{Dot, Generation, Origin};
 
 use super::{Example, reply, request};
@@ -28,7 +29,7 @@ pub fn examples() -> Vec<Example> {
     let roots = TreeRoots {
         age: Some(StoreAge { store: StoreId(5), start: 6, incarnation: IncarnationId(7), exchanges: 8 }),
         owner: NodeId(3),
-        growth: Some(super::hello::growth(cartwheel::layout::GrowthOutcome::Cancelled)),
+        growth: Some(super::hello::growth(cartwheel::ring::layout::GrowthOutcome::Cancelled)),
         complete_as_of: Some(WallTime(1_800_000_000_000)),
     };
     let children = TreeChildren { nodes: vec![TreeNode::root(SLICE)] };

@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 
 use cartwheel::bucket::{Bucket, BucketDurability, Deletion, RedisAtomicity, ValueType};
+use cartwheel::coordination::listing::CursorError;
 use cartwheel::counters::{
     ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
     ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters, TransactionCounters,
 };
-use cartwheel::failure::{PeerState, Sickness};
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
+use cartwheel::gossip::failure::{PeerState, Sickness};
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::keyspace::{KeyspaceReplication, Replication};
-use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
-use cartwheel::listing::CursorError;
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
     AcceptDataLoss, BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
     BucketUpdate, ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription,
@@ -46,6 +45,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
+use cartwheel::ring::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::store::{DiskUsage, StoreAge};
 use cartwheel::table::{
     Index, IndexProjection, KeyAttribute, KeySchema, KeyType, StreamEnd, StreamView, TableSchema, TableStream,

@@ -4,9 +4,10 @@ use std::fmt;
 
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::replica::{ForwardItem, ReplicaGetItem, ReplicaPutItem};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{RecordReply, ReplicaError};
+use cartwheel::replica::RecordReply;
+use cartwheel::replica::messages::{ForwardItem, ReplicaGetItem, ReplicaPutItem};
+use cartwheel::store::ReplicaError;
 use cartwheel::version::Record;
 
 /// A message on its way.

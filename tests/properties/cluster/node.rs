@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+use cartwheel::anti_entropy::gc::Clocks;
+use cartwheel::anti_entropy::merkle::{Forest, LeafLoad};
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish};
 use cartwheel::entropy::Entropy;
-use cartwheel::gc::Clocks;
-use cartwheel::layout::{Phase, View};
-use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::message::client::ClientReply;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel::store::{Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, StoredKey};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ContextSecret;
@@ -218,7 +218,7 @@ impl Node {
     fn forwarded(
         &mut self,
         from: NodeId,
-        item: &cartwheel::message::replica::ForwardItem,
+        item: &cartwheel::replica::messages::ForwardItem,
         around: &mut Surroundings,
     ) -> Outcome {
         let key_request = cartwheel::coordination::KeyRequest::decode(item.kind, &item.body);

@@ -1,7 +1,7 @@
 //! The time in which a change reaches every node: O(log n) rounds, since each exchange goes both ways
 //! (Demers et al.: "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987).
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 
 use super::network::Network;
 

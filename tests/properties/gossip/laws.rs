@@ -1,9 +1,9 @@
 //! The laws of the member list: merges commute, associate, and change nothing when they are repeated.
 
-use cartwheel::limits::MEMBERS_MAX;
-use cartwheel::membership::{
+use cartwheel::gossip::membership::{
     Life, Member, MemberList, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
+use cartwheel::limits::MEMBERS_MAX;
 use cartwheel::node::{IncarnationId, NodeId};
 use proptest::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Lists of several hundred kilobytes, which take many messages.
 
+use cartwheel::gossip::membership::{Life, Member, MemberState, ProfileVersion, PublishedProfile};
 use cartwheel::limits::GOSSIP_LEN_MAX;
-use cartwheel::membership::{Life, Member, MemberState, ProfileVersion, PublishedProfile};
 use cartwheel::node::{IncarnationId, NodeId};
 
 use super::network::{Network, profile};

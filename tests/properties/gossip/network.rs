@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cartwheel::entropy::Entropy;
-use cartwheel::membership::{Contact, Gossip, GossipOptions, MemberState, Profile};
+use cartwheel::gossip::membership::{Contact, Gossip, GossipOptions, MemberState, Profile};
 use cartwheel::node::{IncarnationId, NodeId};
 use cartwheel::time::Moment;
 use cartwheel_simulation::Dice;

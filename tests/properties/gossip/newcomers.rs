@@ -1,6 +1,6 @@
 //! Nodes that start with the address of a seed and no list.
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 
 use super::network::Network;
 

@@ -1,6 +1,6 @@
 //! Links that are lost for a minute: the nodes find each other again, and nobody stops being a member.
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 
 use super::network::{Network, PHI_SILENT};
 
@@ -104,7 +104,7 @@ fn a_paused_node_suspects_no_peer_and_skips_its_missed_gossip_rounds() {
         assert!(phis.iter().all(|phi| *phi < PHI_SILENT), "{phis:?}");
         network.round();
         let after = network.nodes[&5].beat(cartwheel::node::NodeId(5));
-        let count = |beat: Option<cartwheel::membership::Beat>| beat.map(|beat| beat.count);
+        let count = |beat: Option<cartwheel::gossip::membership::Beat>| beat.map(|beat| beat.count);
         assert_eq!(count(after), count(beats).map(|count| count + 1));
         network.rounds_until(SOON, Network::hear_each_other);
     }

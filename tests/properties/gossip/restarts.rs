@@ -1,6 +1,6 @@
 //! Nodes that start again under their id: with nothing, or with an outdated list.
 
-use cartwheel::membership::{Member, MemberState};
+use cartwheel::gossip::membership::{Member, MemberState};
 use cartwheel::node::NodeId;
 
 use super::network::{Network, profile};

@@ -1,4 +1,4 @@
-//! An exhaustive model of the rules for old copies and generations (REPLICATION.md, rule 5(d); `src/gc/copies.rs`).
+//! An exhaustive model of the rules for old copies and generations (REPLICATION.md, rule 5(d); `src/anti_entropy/gc/copies.rs`).
 //!
 //! The model shares no code with the product. A cluster has three founders, or grows from one node to three. One node
 //! returns to a snapshot from any earlier moment, and may then restart, write, commit layouts and close generations in

@@ -1,8 +1,8 @@
 //! Tables that are ingested beside writes, and slices that are dropped beside unproven records.
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::MemberChange;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, JobChange, JobKind, NodeId};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 

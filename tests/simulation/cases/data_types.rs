@@ -119,7 +119,7 @@ pub fn index_across_crashes(seed: u64) -> Simulation {
             things.delete("b/0").context(&gone.context).w(3).await?;
             cluster.until(secs(12)).await;
             expect(&cluster, &things.scan().limit(2).keys().try_collect::<Vec<_>>().await?, &keys);
-            super::decommission::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active).await?;
+            super::decommission::change(&cluster, 1, 4, cartwheel::gossip::membership::MemberState::Active).await?;
             cluster.sleep(secs(3)).await;
             let backwards = things.scan().prefix("b/").reverse().limit(1).keys();
             expect(&cluster, &backwards.try_collect::<Vec<_>>().await?, &["b/3/x", "b/2", "b/1"]);

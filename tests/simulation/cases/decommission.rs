@@ -1,9 +1,9 @@
 //! Nodes that leave while disks fail.
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{MemberChange, StagedChange};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Phase;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 use super::keys::two_keys_in_two_partitions;

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
+use cartwheel::cluster::health::{Cause, Health, Observations};
 use cartwheel::config::Config;
-use cartwheel::health::{Cause, Health, Observations};
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_simulation::history::START;
 use cartwheel_simulation::{

@@ -1,8 +1,8 @@
 //! Changes of the layout whose new owners die, and the commands of `docs/operating/CLUSTER_CHANGES.md` that restore service.
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{MemberChange, StagedChange};
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, Error, NodeId};
 use cartwheel_simulation::{ClientResult, Cluster, Simulation, millis, secs};
 

@@ -1,9 +1,9 @@
 //! Disks that fill up, and get space again.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RequestError};
+use cartwheel::ring::layout::Phase;
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{Error, NodeId};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, millis, secs};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::config::Config;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel::version::GenerationTag;
 use cartwheel_client::{JobChange, JobKind};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::MemberChange;
 use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};

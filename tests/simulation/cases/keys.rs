@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, LayoutMember};
-use cartwheel::membership::{self, MemberList, MemberState};
+use cartwheel::gossip::membership::{self, MemberList, MemberState};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::store::SliceId;
 
 /// The logarithm of the number of partitions, as a node has it by default.

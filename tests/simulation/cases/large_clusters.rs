@@ -1,7 +1,7 @@
 //! Clusters with bounded fallbacks, and links on demand.
 
 use cartwheel::config::Config;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel_client::{BucketPolicy, Client, Error, MemberChange, Phase};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};

@@ -1,9 +1,9 @@
 //! The mechanisms whose cost follows what has changed: key logs, the index of tombstones, and erasure.
 
+use cartwheel::anti_entropy::merkle::leaf_of;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::Config;
 use cartwheel::key::KeyHash;
-use cartwheel::merkle::leaf_of;
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_simulation::{Alone, Fault, Simulation, links, millis, secs};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::bucket::{Bucket, BucketDurability};
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{MemberChange, PeerStatus};
 use cartwheel::node::NodeId;
 use cartwheel_client::{JobChange, JobKind};

@@ -1,10 +1,10 @@
 //! Members that are lost for good, and are a majority: the others go on without them.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Phase, View};
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::MemberChange;
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::{Phase, View};
 use cartwheel_client::{Client, JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 

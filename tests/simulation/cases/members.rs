@@ -1,6 +1,6 @@
 //! An operator removes a member while a node is cut off that still lists it.
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, secs};
 

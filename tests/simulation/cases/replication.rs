@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cartwheel::layout::Phase;
 use cartwheel::message::client::{JobChange, JobKind, StagedChange};
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error, MemberChange, MemberState, NodeId, QuorumKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 

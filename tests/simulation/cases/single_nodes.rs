@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::version::ConflictRule;

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use cartwheel::membership::MemberState;
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{JobState, MemberChange};
 use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Simulation, secs};

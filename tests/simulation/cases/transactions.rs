@@ -6,21 +6,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::auth::Principal;
 use cartwheel::bucket::Bucket;
+use cartwheel::consensus::messages::transaction::{AddressedStep, AttemptId, KeyAddress, RecordStep, Step, StepReply};
+use cartwheel::coordination::transaction::{Committed, Compared, KeyStep, Plan, SnapshotRead, Transaction};
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
-use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Phase};
 use cartwheel::message::client::{
     ItemAction, ItemCondition, Operation, Put, QuorumOptions, RequestError, TransactItem,
 };
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
-use cartwheel::message::transaction::{AddressedStep, AttemptId, KeyAddress, RecordStep, Step, StepReply};
 use cartwheel::message::{decode_value, encode};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::Principal;
+use cartwheel::ring::layout::{Epoch, Layout, LayoutMember, LayoutState, Phase};
 use cartwheel::time::Moment;
-use cartwheel::transaction::{Committed, Compared, KeyStep, Plan, SnapshotRead, Transaction};
 use cartwheel::version::{ConflictRule, RequestId};
 use cartwheel_client::{Client, Error};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};

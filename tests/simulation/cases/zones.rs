@@ -1,8 +1,8 @@
 //! Two zones that are cut off from each other for a while.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::Phase;
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::layout::Phase;
+use cartwheel::ring::quorum::QuorumKind;
 use cartwheel_client::Error;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, millis, secs};
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::quorum::QuorumKind;
+use cartwheel::ring::quorum::QuorumKind;
 
 use crate::history::{BucketKey, DroppedIds, History, LostFact, UnsyncedLoss};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::cdc::HistoryCursor;
+use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::limits::HISTORY_RETENTIONS_MS;
 use cartwheel::message::client::HistoryClose;
 use cartwheel_client::{Bucket, BucketPolicy, BucketUpdate, Change, Client, ConflictRule, Error, RequestError};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use cartwheel::cdc::{CONTROL_KEY, Control};
+use cartwheel::consensus::cdc::{CONTROL_KEY, Control};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{Get, HistoryClose, QuorumOptions};
 use cartwheel::time::WallTime;

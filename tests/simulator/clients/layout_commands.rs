@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::keyspace::Replication;
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RingDescription, StagedChange};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, Error};
 
 use super::cluster::{ClientResult, Cluster};

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use cartwheel::bucket::is_of_nodes;
-use cartwheel::health::{Cause, Health, Observations, Verdict};
+use cartwheel::cluster::health::{Cause, Health, Observations, Verdict};
+use cartwheel::gossip::membership::MemberState;
 use cartwheel::keyspace::Replication;
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, JobChange, JobKind, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::Phase;
 use cartwheel_client::{Client, Error};
 
 use super::cluster::Cluster;

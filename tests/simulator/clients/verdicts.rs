@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use cartwheel::failure::Sickness;
-use cartwheel::health::{Cause, Health, Observations, StopVerdict, Verdict};
+use cartwheel::cluster::health::{Cause, Health, Observations, StopVerdict, Verdict};
+use cartwheel::gossip::failure::Sickness;
 use cartwheel::node::NodeId;
-use cartwheel::quorum::QuorumKind::{All, Count, Each, Local, Quorum};
+use cartwheel::ring::quorum::QuorumKind::{All, Count, Each, Local, Quorum};
 use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error};
 use futures::future::{join_all, try_join_all};
 

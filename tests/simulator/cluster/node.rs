@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::config::Config;
-use cartwheel::membership::Bootstrap;
+use cartwheel::consensus::register::Ports;
+use cartwheel::gossip::membership::Bootstrap;
 use cartwheel::message::hello::{CLUSTER_VERSIONS, PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
-use cartwheel::register::Ports;
 use cartwheel::store::Identity;
 use cartwheel::version::ContextSecret;
 use cartwheel_actors::HostFacts;

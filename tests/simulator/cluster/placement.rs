@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Metadata, Phase};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::{Epoch, Layout, LayoutMember, LayoutState, Metadata, Phase};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
 

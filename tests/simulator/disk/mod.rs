@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::gc::{ClockKey, Clocks};
+use cartwheel::anti_entropy::gc::{ClockKey, Clocks};
+use cartwheel::anti_entropy::merkle::Recount;
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::key::PartitionId;
-use cartwheel::layout::LayoutState;
-use cartwheel::merkle::Recount;
 use cartwheel::message::DecodeError;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel::store::{Family, HintKey, StoreError, StoreOperation, StoredKey};
-use cartwheel::transfer::StoreState;
 use cartwheel::version::{Dot, Record, Value, Version};
 use cartwheel_memory_store::{Image, MemoryStore};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
-use cartwheel::merkle::{Forest, LeafKey, Replaced, Sum};
+use cartwheel::admission::usage::Sizes;
+use cartwheel::anti_entropy::merkle::{Forest, LeafKey, Replaced, Sum};
 use cartwheel::store::{Batch, Family, SliceId, StoredKey};
-use cartwheel::usage::Sizes;
 use cartwheel::version::{Record, RecordHeader};
 use cartwheel_memory_store::Image;
 

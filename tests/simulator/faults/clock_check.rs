@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cartwheel::key::BucketId;
-use cartwheel::layout::LayoutState;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel::version::{Dot, Generation, Record};
 
 use super::FaultInjector;

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::layout::{Epoch, LayoutState, Revision};
+use cartwheel::ring::layout::{Epoch, LayoutState, Revision};
 
 use crate::cluster::Placement;
 use crate::disk::Disk;

@@ -11,9 +11,9 @@
 
 use std::time::Duration;
 
-use cartwheel::layout::{LayoutState, Phase};
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel::node::NodeId;
-use cartwheel::transfer::StoreState;
+use cartwheel::ring::layout::{LayoutState, Phase};
 use turmoil::Sim;
 
 use super::snapshot_plan::{FOUNDER, SnapshotPlan, State};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel::transfer::StoreState;
+use cartwheel::anti_entropy::transfer::StoreState;
 use cartwheel_memory_store::Image;
 
 use super::Mix;

@@ -1,8 +1,8 @@
 //! Operator commands that change the cluster metadata.
 
-use cartwheel::layout::Metadata;
 use cartwheel::message::client::JobKind;
 use cartwheel::message::hello::CLUSTER_VERSIONS;
+use cartwheel::ring::layout::Metadata;
 
 use super::span::Span;
 use super::typed::TypedBucket;

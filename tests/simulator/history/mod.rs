@@ -28,7 +28,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
-use cartwheel::layout::Metadata;
+use cartwheel::ring::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, Phase, View, partitions_for};
+use cartwheel::gossip::membership::PHI_DOWN;
 use cartwheel::limits::N_DEFAULT;
-use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel::node::NodeId;
+use cartwheel::ring::layout::{Layout, Phase, View, partitions_for};
 use cartwheel::ring::{Ring, Target};
 use cartwheel_actors::runtime::Clock;
 use cartwheel_client::Client;

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cartwheel::config::Config;
-use cartwheel::layout::LayoutState;
-use cartwheel::membership::{Bootstrap, Gossip};
+use cartwheel::gossip::membership::{Bootstrap, Gossip};
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::StoreId;
+use cartwheel::ring::layout::LayoutState;
 use cartwheel::store::Identity;
 use cartwheel::time::{Moment, WallTime};
 use cartwheel_actors::Members;

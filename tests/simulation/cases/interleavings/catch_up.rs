@@ -1,8 +1,8 @@
 //! The catch-up of a proposer, with any delay between an owner's promise, the read of its records, and their merge.
 
-use cartwheel::layout::Phase;
-use cartwheel::message::register::RecoveredPromises;
-use cartwheel::register::{CatchUp, Stage};
+use cartwheel::consensus::messages::register::RecoveredPromises;
+use cartwheel::consensus::register::{CatchUp, Stage};
+use cartwheel::ring::layout::Phase;
 
 use super::node::id;
 use super::repair::Pulled;

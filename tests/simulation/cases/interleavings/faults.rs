@@ -1,8 +1,8 @@
 //! Faults, and the fences and exchanges with which stores recover from them.
 
-use cartwheel::message::register::PromisesRaise;
+use cartwheel::consensus::messages::register::PromisesRaise;
+use cartwheel::consensus::register::{Fence, FencePurpose, Fenced, Recovery, Stage, Voters};
 use cartwheel::node::OperationId;
-use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Stage, Voters};
 use cartwheel::replica::Action;
 use cartwheel_memory_store::Image;
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::StageError;
-use cartwheel::layout::{Epoch, EpochRecord, Layout, LayoutMember, LayoutState, Phase};
-use cartwheel::membership::{Life, Member, MemberList, MemberState, Profile, ProfileVersion, PublishedProfile};
+use cartwheel::consensus::register::FencePurpose;
+use cartwheel::gossip::membership::{Life, Member, MemberList, MemberState, Profile, ProfileVersion, PublishedProfile};
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::IncarnationId;
-use cartwheel::register::FencePurpose;
 use cartwheel::ring::Ring;
+use cartwheel::ring::layout::{Epoch, EpochRecord, Layout, LayoutMember, LayoutState, Phase};
 use cartwheel::version::ConflictRule;
 
 use super::node::id;

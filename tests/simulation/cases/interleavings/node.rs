@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::clock_offset::ClockOffsets;
+use cartwheel::anti_entropy::gc::{ClockKey, Clocks, Collector, GENERATION_ORIGINS, SliceClocks};
+use cartwheel::anti_entropy::merkle::Forest;
 use cartwheel::config::ReadFanout;
+use cartwheel::consensus::register::Promises;
 use cartwheel::coordination::{Coordinator, CoordinatorOptions};
-use cartwheel::gc::{ClockKey, Clocks, Collector, GENERATION_ORIGINS, SliceClocks};
-use cartwheel::merkle::Forest;
+use cartwheel::gossip::clock_offset::ClockOffsets;
 use cartwheel::node::{NodeId, OperationId, ShardId};
-use cartwheel::register::Promises;
 use cartwheel::replica::Replica;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Committer, Completion, CompletionSink, Family, Range, RangeRead, ReplicaStore, StoredKey};

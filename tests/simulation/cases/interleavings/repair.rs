@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::gc::{SliceClock, SliceClocks};
-use cartwheel::merkle::TreeNode;
+use cartwheel::anti_entropy::gc::{SliceClock, SliceClocks};
+use cartwheel::anti_entropy::merkle::TreeNode;
+use cartwheel::anti_entropy::repair::{ContentsRead, Exchanged, PullRounds, Pulling, RecordsReply, Scrub};
 use cartwheel::node::OperationId;
-use cartwheel::repair::{ContentsRead, Exchanged, PullRounds, Pulling, RecordsReply, Scrub};
 use cartwheel::replica::{Action, PulledRecord};
 use cartwheel::time::Moment;
 use cartwheel::version::{Origin, Record};

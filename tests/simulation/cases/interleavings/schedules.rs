@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use cartwheel::layout::Phase;
-use cartwheel::message::register::RecoveredPromises;
+use cartwheel::consensus::messages::register::RecoveredPromises;
+use cartwheel::ring::layout::Phase;
 use cartwheel_simulation::history::Does::{Add, Delete, Get};
 use cartwheel_simulation::history::Expects;
 use cartwheel_simulation::millis;

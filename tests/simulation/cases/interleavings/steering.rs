@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel::layout::Phase;
-use cartwheel::message::register::AcceptorRequest;
-use cartwheel::register::Voters;
+use cartwheel::consensus::messages::register::AcceptorRequest;
+use cartwheel::consensus::register::Voters;
+use cartwheel::ring::layout::Phase;
 use cartwheel_simulation::history::{Does, Expects, NEVER, Told};
 use cartwheel_simulation::{Dice, millis};
 

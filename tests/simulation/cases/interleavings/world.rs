@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::consensus::messages::register::{AcceptorItem, AcceptorReply};
 use cartwheel::coordination::{ClientRequest, Coordinator, Effect, KeyRequest};
-use cartwheel::membership::MemberList;
+use cartwheel::gossip::membership::MemberList;
 use cartwheel::message::client::{ClientReply, RequestError};
-use cartwheel::message::register::{AcceptorItem, AcceptorReply};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{self, Action, Command, Replica, ReplicaError, ReplicaReply};
+use cartwheel::replica::{self, Action, Command, Replica, ReplicaReply};
 use cartwheel::ring::Ring;
+use cartwheel::store::ReplicaError;
 use cartwheel::store::{Committer, Durability, StoredKey};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ConflictRule;

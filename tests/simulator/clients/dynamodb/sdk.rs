@@ -3,7 +3,7 @@
 use std::time::Duration;
 use std::{fmt, io};
 
-use cartwheel::auth::Principal;
+use cartwheel::ring::layout::Principal;
 use cartwheel_dynamodb::command_of;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::coordination::listing::CursorError;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel::listing::CursorError;
 use cartwheel::message::{self, Message};
 use cartwheel_client::{Error, List, Page};
 use futures::stream::{LocalBoxStream, StreamExt, try_unfold};
@@ -179,5 +179,5 @@ impl Drop for OpenPage {
 }
 
 fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
-    cartwheel::listing::position_of(&secret().open_cursor(cursor)?)
+    cartwheel::coordination::listing::position_of(&secret().open_cursor(cursor)?)
 }

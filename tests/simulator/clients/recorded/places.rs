@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel::message::client::{Explain, ExplainStep};
 use cartwheel::node::NodeId;
-use cartwheel::quorum::{QuorumKind, majority};
+use cartwheel::ring::quorum::{QuorumKind, majority};
 
 use super::recorder::Recorder;
 use crate::history::Write;

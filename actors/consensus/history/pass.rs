@@ -1,0 +1,132 @@
+//! The passes that move changes from outboxes to segments. Drainers run them, and so do requests that close a history.
+//!
+//! ```text
+//!   trim the last segment's changes ─► read a page of the feed ─► put the next segment ─► get the control register
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, FIRST_SEGMENT, Lag, Segment, segment_key};
+use cartwheel::consensus::messages::transaction::{AddressedStep, Step};
+use cartwheel::coordination::KeyRequest;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::key::BucketId;
+use cartwheel::message::client::{Operation, Put, QuorumOptions, RequestError, Watch};
+use cartwheel::message::encode;
+use cartwheel::version::RequestId;
+
+use super::log::Log;
+use crate::feed::Watches;
+
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The passes of one history.
+pub(super) struct Passes<'a> {
+    pub(super) watches: &'a Watches,
+    pub(super) log: Log<'a>,
+    pub(super) source: BucketId,
+}
+
+impl Passes<'_> {
+    /// The current policy of the bucket, unless this history has ended.
+    pub(super) fn source(&self) -> Result<Arc<Bucket>, RequestError> {
+        let ring = self.log.node.ring();
+        let source = ring.bucket_of(self.source).filter(|source| source.history_name() == self.log.bucket.name);
+        source.cloned().ok_or_else(|| RequestError::UnknownBucket { name: self.log.bucket.name.clone() })
+    }
+
+    /// Finds the last segment, which is known to be at or above `least`.
+    pub(super) async fn load(&self, least: u64) -> Result<Drainer, RequestError> {
+        let (control, version) = self.log.control().await?;
+        if version == 0 {
+            self.log.put(CONTROL_KEY, Control::NEW.encode(), Some(0)).await?;
+        }
+        let last = self.log.end(control.first.max(least)).await? - 1;
+        let found = if last < FIRST_SEGMENT { Some((Segment::default(), 0)) } else { self.log.segment(last).await? };
+        let (control, _) = self.log.control().await?;
+        let is_retained = last.max(FIRST_SEGMENT) >= control.first;
+        let (Some((segment, _)), true) = (found, is_retained) else {
+            let cause = format!("it has not found the last segment of {}", self.log.bucket.name);
+            return Err(RequestError::NotServing { node: self.log.node.node, cause });
+        };
+        let mut drainer = Drainer::after(last, &segment, control);
+        if failpoints::is_planted(PlantedBug::ReadBeforeTrim) {
+            drainer.trims.clear();
+        }
+        Ok(drainer)
+    }
+
+    /// Runs a pass, and returns whether the log has caught up with the feed. `known` becomes `None` if the last segment is
+    /// in doubt, and then has to be loaded again.
+    pub(super) async fn run(&self, known: &mut Option<Drainer>) -> Result<bool, RequestError> {
+        let (source, Some(drainer)) = (self.source()?, known.as_mut()) else {
+            return Ok(false);
+        };
+        if source.has_first_history() {
+            drainer.note_announcement();
+        }
+        self.trim(&source, &mut drainer.trims).await?;
+        let wait_ms = if drainer.may_wait() { Lag::POLL.as_millis() as u32 } else { 0 };
+        let watch = Watch { bucket: source.name.clone(), cursor: drainer.cursor.clone(), wait_ms, ..Watch::default() };
+        let page = self.watches.outboxes(&watch, PAGE_TIMEOUT).await;
+        // The name may have passed to another bucket during the read.
+        if self.source()?.name != source.name {
+            return Ok(false);
+        }
+        let page = match page {
+            Err(error @ RequestError::StaleCursor { .. }) if !watch.cursor.is_empty() => {
+                tracing::info!(bucket = source.name, %error, "a drainer reads all keys again");
+                drainer.cursor = Bytes::new();
+                return Ok(false);
+            }
+            page => page?,
+        };
+        let is_caught_up = page.is_caught_up;
+        let now = self.log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
+        if let Some(segment) = drainer.next_segment(&source, page, now)? {
+            let (number, control) = (drainer.last + 1, drainer.control);
+            *known = None;
+            *known = Some(self.append(&source, Drainer::after(number, &segment, control), &segment).await?);
+        }
+        Ok(is_caught_up)
+    }
+
+    /// Puts the last segment of `drainer` if its number is free, and was never used (rules 2 and 5).
+    async fn append(&self, source: &Bucket, mut drainer: Drainer, segment: &Segment) -> Result<Drainer, RequestError> {
+        if failpoints::is_planted(PlantedBug::TrimBeforeAppend) {
+            self.trim(source, &mut drainer.trims).await?;
+        }
+        let version = if failpoints::is_planted(PlantedBug::OverwriteASegment) { None } else { Some(0) };
+        self.log.put(segment_key(drainer.last), segment.encode(), version).await?;
+        (drainer.control, _) = self.log.control().await?;
+        if drainer.last < drainer.control.first {
+            self.log.delete(drainer.last..drainer.last + 1).await?;
+            let cause = "its drainer was behind the retention".to_owned();
+            return Err(RequestError::NotServing { node: self.log.node.node, cause });
+        }
+        Ok(drainer)
+    }
+
+    /// Sends the trims, and keeps those that have failed.
+    async fn trim(&self, source: &Bucket, trims: &mut Vec<(Bytes, Step)>) -> Result<(), RequestError> {
+        let mut puts = Vec::with_capacity(trims.len());
+        for (key, step) in trims.iter() {
+            puts.push(KeyRequest::Put(Put {
+                bucket: source.name.clone(),
+                key: key.clone(),
+                operation: Operation::TransactionStep(encode(&AddressedStep { bucket: source.id, step: step.clone() })),
+                request: RequestId::new(0),
+                options: QuorumOptions::default(),
+                issued: None,
+                expiry: None,
+            }));
+        }
+        let replies = self.log.send_all(puts).await;
+        let mut have_failed = replies.iter().map(Result::is_err);
+        trims.retain(|_| have_failed.next().unwrap_or(true));
+        replies.into_iter().try_for_each(|reply| reply.map(drop))
+    }
+}

@@ -1,0 +1,4 @@
+//! The messages of proposers, acceptors and transactions.
+
+pub mod register;
+pub mod transaction;
