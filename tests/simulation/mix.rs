@@ -20,7 +20,6 @@ const SEEDS: u64 = 100;
 const NOT_MIXED: &[(&str, &str)] = &[
     ("RestoreBegin", "it needs a second cluster: tests/process/backup.rs"),
     ("AskExtension", "the mix runs no extension: examples/aggregate sends it under random faults"),
-    ("AcceptDataLoss", "the mix never loses the disks of a majority: lost_majorities.rs"),
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),
@@ -38,8 +37,8 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("BucketChange.id", "only the admin API of HTTP sends it: tests/process/http_api.rs"),
 ];
 
-/// What only a few runs in a thousand send, so that the first seeds may or may not. Directed cases send both.
-const SELDOM_SENT: &[&str] = &["StagedChange::RemoveWithData", "LayoutCommit.without"];
+/// What only a few runs in a thousand send, so that the first seeds may or may not. Directed cases send all.
+const SELDOM_SENT: &[&str] = &["AcceptDataLoss", "StagedChange::RemoveWithData", "LayoutCommit.without"];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
 const UNUSED_FIELDS: &[&str] = &[

@@ -148,7 +148,7 @@ impl Races<'_> {
     async fn are_hints_delivered(&self) -> bool {
         let hints = join_all(self.clients.iter().map(Client::hints)).await;
         self.clients.len() as u64 == self.cluster.nodes()
-            && hints.iter().all(|own| own.as_ref().is_ok_and(|own| own.owners.is_empty()))
+            && hints.iter().all(|own| own.as_ref().is_ok_and(|own| own.owners.iter().all(|owner| owner.hints == 0)))
     }
 
     /// Of the pipelines `SET a; GET b` and `SET b; GET a`, at least one must see the other's write.

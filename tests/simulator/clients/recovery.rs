@@ -124,6 +124,9 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
     let is_listed =
         |node: &NodeId| seen.cluster.members.iter().any(|own| own.node == *node && own.state != MemberState::Removed);
     let has = |is_wanted: fn(&Cause) -> bool| seen.health.causes.iter().any(is_wanted);
+    if has(|cause| matches!(cause, Cause::LostMajority { .. })) && has_lost_two_disks(cluster) {
+        cluster.command("command: recovery of members", "accept the loss of data", client.accept_data_loss().await);
+    }
     let has_removed_owner = has(|cause| matches!(cause, Cause::RemovedOwner { .. }));
     if lost.filter(is_listed).is_some() || has_removed_owner {
         // Each bucket needs n members without the lost one.
@@ -172,6 +175,13 @@ async fn reset_replication(cluster: &Cluster, client: &Client, described: &Clust
             cluster.command("command: recovery of members", "the first replication", staged);
         }
     }
+}
+
+/// Whether a destroyed node and another store may count as lost at once. With fewer losses no slice may be refused.
+fn has_lost_two_disks(cluster: &Cluster) -> bool {
+    let history = cluster.history.borrow();
+    let mut others = history.wipes.iter().map(|(_, node)| node).chain(history.rolled_back.keys());
+    !history.destroyed.is_empty() && others.any(|node| !history.destroyed.contains_key(node))
 }
 
 /// Force-removes a destroyed node. While another owner is rebuilding, a linearizable bucket needs `--accept-data-loss`.

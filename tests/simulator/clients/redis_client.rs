@@ -49,7 +49,9 @@ impl Cluster {
 fn newest_database(cluster: &Cluster) -> u8 {
     let history = cluster.history.borrow();
     let mut buckets = history.metadata.iter().rev().flat_map(|(_, metadata)| &metadata.buckets);
-    buckets.find_map(|bucket| bucket.redis_database.filter(|number| *number != DATABASE)).unwrap_or(FIRST_DATABASE)
+    // The other workloads have the numbers below and above.
+    let is_of_registers = |number: &u8| (FIRST_DATABASE..DATABASE).contains(number);
+    buckets.find_map(|bucket| bucket.redis_database.filter(is_of_registers)).unwrap_or(FIRST_DATABASE)
 }
 
 pub(super) async fn send(cluster: &Cluster, node: u64, does: &Does, command: &str, timeout: Duration) -> Told {
