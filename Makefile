@@ -62,31 +62,31 @@ doc: setup ## build the documentation, with warnings denied
 
 ##@ Test
 
-test: setup ## run the tests that need no optimised build; faster where cargo-nextest is installed
+test: setup ## run the tests in Rust that need no optimised build; faster where cargo-nextest is installed
 	cargo test $(TESTED) --no-run
-	@scripts/steps test-units test-python test-processes test-idle
-	@echo '`make check` adds the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
+	@scripts/steps test-units test-processes
+	@echo '`make check` adds the tests in Python, the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
 # same time: the lints use the core that is idle while the simulator compiles.
-check: ## what CI runs: the demo, `make test`, scenarios, the first seeds of the mix, an eighth of the planted bugs, lints
-	@SHARE=$(ROTATING_SHARE) scripts/steps demo test simulator+fmt-check+lint scenarios+sim-short+planted
+check: ## what CI runs: the demo, `make test`, the tests in Python, scenarios, the first seeds of the mix, an eighth of the planted bugs, lints
+	@SHARE=$(ROTATING_SHARE) scripts/steps demo test test-python test-idle simulator+fmt-check+lint scenarios+sim-short+planted
 	@echo '`make check-all` adds the other planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
 
 check-all: ## before a release: `make check` with all planted bugs, instruction counts, API documentation and dynoxide
-	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint scenarios+sim-short+planted ratchet+doc
+	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test test-python test-idle simulator+fmt-check+lint scenarios+sim-short+planted ratchet+doc
 
-test-units: setup ## run the tests in Rust of `make test` that start no program
+test-units: setup ## run the tests of `make test` that start no program
 	scripts/test units $(TESTED)
 
-test-processes: setup ## run the tests in Rust of `make test` that start the program
+test-processes: setup ## run the tests of `make test` that start the program
 	scripts/test processes $(TESTED)
 
-test-python: setup ## run the tests in Python of `make test`: client, console, documents, ports
+test-python: setup ## run the tests in Python: client, console, documents, and the ports with other people's libraries
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test
 
-test-idle: setup ## run the tests in Python of `make test` that need an idle machine
+test-idle: setup ## run the tests in Python that need an idle machine
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test-idle
 

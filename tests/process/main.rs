@@ -26,6 +26,7 @@ mod data_types;
 mod dev;
 mod dev_refused;
 mod drain;
+mod dynamodb_port;
 mod erasure;
 mod exit_codes;
 mod failing_sync;
