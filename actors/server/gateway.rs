@@ -20,6 +20,7 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::KeyHash;
 use cartwheel::message::client::SlowRequestsDescription;
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
+use cartwheel::message::hello::VERSION_OF_2_0;
 use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -397,9 +398,11 @@ impl Gateway {
         let (kind, bucket) = key_request.needed_role();
         self.authorize(caller, kind, bucket)?;
         // A last-writer-wins write never counts as repeated: it may be a first attempt, whose caller must see
-        // `Outranked` if the write has lost.
+        // `Outranked` if the write has lost. A write that takes promises is never outranked.
         let is_lww = |ring: &Ring| ring.bucket(key_request.bucket()).is_ok_and(|own| own.conflict == ConflictRule::Lww);
-        let repeated = repeated && !is_lww(&self.services.shards.ring.read());
+        let takes_promises = |ring: &Ring| key_request.condition().is_some() && ring.active_version() >= VERSION_OF_2_0;
+        let ring = &self.services.shards.ring;
+        let repeated = repeated && (!is_lww(&ring.read()) || takes_promises(&ring.read()));
         let credit = self.credit()?;
         let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
         let (mut requests, began) = (shards.requests(), shards.clock.now());

@@ -32,6 +32,8 @@ pub(super) struct Conditional {
     write: Box<ClientWrite>,
     /// When the client has begun the write, if it may have sent the write before.
     retried_since: Option<WallTime>,
+    /// The cluster time at the start of the request, which may be unverified.
+    began: WallTime,
     /// Whether an owner has said that an earlier attempt may have written. A client with a request id of its own marks even
     /// its first attempt as a retry, so its mark alone would turn every false condition into an unknown outcome.
     is_retry: bool,
@@ -58,9 +60,14 @@ pub(super) struct Attempt {
 }
 
 impl Conditional {
-    pub(super) fn new(write: Box<ClientWrite>, repeated: bool, offset_max: Duration) -> Self {
+    pub(super) fn new(
+        write: Box<ClientWrite>,
+        retried_since: Option<WallTime>,
+        (began, offset_max): (WallTime, Duration),
+    ) -> Self {
         Self {
-            retried_since: write.issued.filter(|_| repeated).map(|issued| issued.stamp.time()),
+            retried_since,
+            began,
             write,
             is_retry: false,
             clock_error: 2 * offset_max,
@@ -72,7 +79,10 @@ impl Conditional {
 
     /// The cluster time, from its reading at the start of the request.
     fn time<C>(&self, step: &Step<'_, C>) -> WallTime {
-        WallTime(self.write.now.0 + step.common.waits_since(step.now).as_millis() as u64)
+        // A time that orders writes is capped while no majority agrees on it: to zero, after a start. Elsewhere the time
+        // only tells whether an owner can remember a retry, and zero would turn each false condition into a doubt.
+        let began = if step.common.target.bucket.conflict == ConflictRule::Lww { self.write.now } else { self.began };
+        WallTime(began.0 + step.common.waits_since(step.now).as_millis() as u64)
     }
 
     /// Fixes the stamp of the next attempt; zero outside last-writer-wins buckets.

@@ -176,7 +176,7 @@ impl<C> Coordinator<C> {
             Err(error) => Err(error),
         };
         match plan {
-            Ok(plan) => self.begin(request, plan, now, effects),
+            Ok(plan) => self.begin(request, plan, (now, wall), effects),
             Err(error) => return self.refuse(request, error, effects),
         }
         self.count(kind, Duration::ZERO, &effects[before..]);
@@ -444,7 +444,13 @@ impl<C> Coordinator<C> {
         });
     }
 
-    fn begin(&mut self, request: ClientRequest<C>, plan: Plan, now: Moment, effects: &mut Vec<Effect<C>>) {
+    fn begin(
+        &mut self,
+        request: ClientRequest<C>,
+        plan: Plan,
+        (now, wall): (Moment, WallTime),
+        effects: &mut Vec<Effect<C>>,
+    ) {
         let Plan { target, quorum, needs_silent, time, work } = plan;
         let view = self.ring.layout().view();
         let explain = options(&request.key_request).explain.then(|| {
@@ -461,13 +467,17 @@ impl<C> Coordinator<C> {
         };
         let (key_request, repeated) = (request.key_request, request.repeated);
         let takes_promises = self.takes_promises();
-        let offset_max = Option::as_ref(&self.clocks).map_or(Duration::ZERO, ClockOffsets::limit);
+        let clocks = match Option::as_ref(&self.clocks) {
+            Some(clocks) if matches!(work, Work::ReadFirst(_)) => (clocks.cluster_time(now, wall), clocks.limit()),
+            _ => (wall, Duration::ZERO),
+        };
         self.insert(common, now, effects, |step| match work {
             Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, Wanted::of(key_request), step))),
             Work::Write(write) if write.is_update() => State::Read(Box::new(Read::start_for(write, step))),
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::ReadFirst(put) if takes_promises => {
-                State::Promising(Box::new(Promising::start(Conditional::new(put, repeated, offset_max), step)))
+                let retried_since = key_request.issued().filter(|_| repeated).map(|issued| issued.stamp.time());
+                State::Promising(Box::new(Promising::start(Conditional::new(put, retried_since, clocks), step)))
             }
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, (repeated, takes_promises), step)),
