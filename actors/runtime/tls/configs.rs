@@ -94,7 +94,7 @@ impl Configs {
         })
     }
 
-    /// Whether a revocation list names a certificate of a client's chain, which was valid at `time`.
+    /// Whether a revocation list names a certificate of a client's or a node's chain, which was valid at `time`.
     pub(super) fn has_revoked(&self, chain: &[CertificateDer<'_>], time: UnixTime) -> bool {
         let Some((leaf, intermediates)) = chain.split_first() else {
             return false;

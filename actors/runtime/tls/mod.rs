@@ -187,13 +187,15 @@ impl Tls {
         // The verifier ignores the name, and an IP address keeps it out of the handshake.
         let name = ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
         let stream = BufReader::with_capacity(READ_LEN, stream);
-        let stream = TlsConnector::from(self.client_config()).connect(name, stream).await?;
+        let configs = self.configs.current();
+        let stream = TlsConnector::from(Arc::clone(&configs.client)).connect(name, stream).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         let found = common_name(stream.get_ref().1.peer_certificates()).unwrap_or_default();
         match expected {
             Some(node) if node_of(&found) != expected => {
                 Err(io::Error::other(format!("the certificate is that of {found}, not of {node}")))
             }
-            _ => Ok(Box::new(stream)),
+            _ => Ok(Box::new(Revocable::new(stream, chain, configs, self.configs.clone()))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! An incoming connection that ends when its certificate is revoked.
+//! A connection that ends when the certificate of its other end is revoked.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
