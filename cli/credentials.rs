@@ -83,6 +83,7 @@ pub fn prompt(text: &str) -> Option<Password> {
 pub fn password_in(path: &Path) -> Result<Password, Failure> {
     let unreadable = |cause| Failure::File { action: "read", path: path.to_owned(), cause };
     let password = std::fs::File::open(path).and_then(first_line).map_err(unreadable)?;
+    let password = password.filter(|Password(password)| !password.is_empty());
     password.ok_or_else(|| unreadable(io::Error::other("it is empty, and its first line must be the password")))
 }
 
