@@ -23,7 +23,7 @@ const SAMPLE_TIME: Duration = Duration::from_secs(1);
 const SAMPLES_MAX: usize = 4;
 
 pub struct BucketMeter {
-    /// The last survey of the job in `background/bucket_sizes.rs`.
+    /// The last survey of the job in `maintenance/bucket_sizes.rs`.
     pub sizes: Snapshot<BTreeMap<BucketId, BucketSize>>,
     pub log: RequestLog,
     /// The scrub is the only writer.

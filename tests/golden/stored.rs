@@ -93,7 +93,7 @@ fn frames_keep_their_form() {
     ];
     let mut file = HexFile::new(
         "frame",
-        "What surrounds every message: src/message/frame.rs.\nKind 17, call 0102030405060708, 1500 ms left.",
+        "What surrounds every message: wire/message/frame.rs.\nKind 17, call 0102030405060708, 1500 ms left.",
     );
     for (label, frame) in forms {
         let mut bytes = BytesMut::new();

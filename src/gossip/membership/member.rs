@@ -194,7 +194,7 @@ pub struct ProfileVersion {
 ///
 /// Runs are ordered by generation, since a random id has no order and a wall clock can jump. A node starts with
 /// generation 1, and advances its generation when a peer reports an earlier run. Two live processes with one node id
-/// would overtake each other for ever, so peers refuse the second process (`admission/duplicate_node.rs`).
+/// would overtake each other for ever, so peers refuse the second process (`admission/handshake.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Life {
     /// A number that is greater than the generation of every earlier run that a peer remembers.

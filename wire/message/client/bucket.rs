@@ -52,7 +52,7 @@ pub struct BucketChange {
     pub request: u64,
     /// Truncates or deletes the bucket although members are down. Such a member may still run, cut off from the others,
     /// and the puts that it acknowledges until it hears of the change are lost.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Last, since arrays have no names.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only as the last field.
     pub force: bool,
 }
 
