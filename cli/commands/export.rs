@@ -82,7 +82,9 @@ impl Export {
         let r = policy.r.without_zones(policy.n);
         let bucket = client.bucket(&self.bucket);
         let shape = if policy.table.is_some() { Shape::of_table(self.format, "")? } else { self.shape() };
-        if self.format.is_none() && shape == Shape::Tree && looks_like_a_file(&self.path) {
+        // DynamoDB's own exports are JSON lines in *.json.
+        let is_of_dynamodb = policy.table.is_some() && self.path.extension().is_some_and(|ending| ending == "json");
+        if self.format.is_none() && self.shape() == Shape::Tree && looks_like_a_file(&self.path) && !is_of_dynamodb {
             return Err(UsageError::FileOrTree { path: self.path.display().to_string() }.into());
         }
         let mut sink = Sink::open(&self.path, shape)?;

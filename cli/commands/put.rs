@@ -9,6 +9,7 @@ use bytes::Bytes;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel_client::Written;
 use clap::Args;
+use serde::de::IgnoredAny;
 
 use super::get::SIBLING_HEADER;
 use crate::bucket_view::BucketView;
@@ -121,11 +122,25 @@ fn from_file(path: &Path) -> Result<Bytes, Failure> {
 }
 
 fn from_stdin() -> Result<Bytes, Failure> {
-    let value = read(io::stdin().lock(), Path::new("standard input"))?;
-    if value.starts_with(format!("{SIBLING_HEADER} 1 of ").as_bytes()) {
-        return Err(UsageError::PutOfSiblings.into());
+    read(io::stdin().lock(), Path::new("standard input"))
+}
+
+/// Refuses the outputs of `get` that describe a key, and are not its value.
+fn check_is_no_report(value: &[u8]) -> Result<(), UsageError> {
+    #[derive(serde::Deserialize)]
+    #[expect(dead_code, reason = "only the presence of the fields matters")]
+    struct Report {
+        content_types: IgnoredAny,
+        from_fallbacks: bool,
     }
-    Ok(value)
+
+    if value.starts_with(format!("{SIBLING_HEADER} 1 of ").as_bytes()) {
+        return Err(UsageError::PutOfSiblings);
+    }
+    if value.starts_with(br#"{"values":["#) && serde_json::from_slice::<Report>(value).is_ok() {
+        return Err(UsageError::PutOfReport);
+    }
+    Ok(())
 }
 
 /// Reads at most the longest value of any bucket, since the source may be endless.
@@ -134,10 +149,10 @@ fn read(source: impl Read, path: &Path) -> Result<Bytes, Failure> {
     let read = source.take(limit + 1).read_to_end(&mut value);
     read.map_err(|cause| cannot_read(path, cause))?;
     if value.len() as u64 > limit {
-        Err(Failure::EndlessValue { path: path.to_owned(), limit })
-    } else {
-        Ok(value.into())
+        return Err(Failure::EndlessValue { path: path.to_owned(), limit });
     }
+    check_is_no_report(&value)?;
+    Ok(value.into())
 }
 
 fn cannot_read(path: &Path, cause: io::Error) -> Failure {

@@ -29,12 +29,14 @@ pub enum UsageError {
         "the input is a list of siblings, as `get` prints it: merge them into one value, and put that with --context"
     )]
     PutOfSiblings,
+    #[error("the input is a report of `get -o json`, not a value: put what `get` prints without -o")]
+    PutOfReport,
     #[error(transparent)]
     KeyOfTable(#[from] cartwheel_http::BadKey),
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
     #[error(
-        "an export is JSON lines or a directory, and {path} names neither: use *.jsonl, or write {path}/ for a directory"
+        "an export is JSON lines or a directory, and {path} names neither: use *.jsonl or --format jsonl, or write {path}/ for a directory"
     )]
     FileOrTree { path: String },
     #[error("the bucket is a DynamoDB table, whose items are JSON lines: leave out --format and --prefix")]

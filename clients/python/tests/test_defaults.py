@@ -152,9 +152,16 @@ def test_the_siblings_that_get_prints_are_not_stored_as_one_value(nodes: LocalCl
         nodes.run("put", "default", "both", stdin=nodes.run("get", "default", "both"))
 
 
+def test_the_report_of_get_is_not_stored_as_a_value(nodes: LocalCluster) -> None:
+    nodes.run("put", "latest", "reported", "value")
+    report = nodes.run("get", "latest", "reported", "-o", "json")
+    with pytest.raises(RuntimeError, match="a report of `get -o json`"):
+        nodes.run("put", "latest", "reported", stdin=report)
+
+
 def test_a_misspelt_variable_is_refused(nodes: LocalCluster) -> None:
     config = next(nodes.directory.rglob("node-1/*.toml"))
-    command = [nodes.program, "check-config", config]
+    command = [nodes.program, "check-config", str(config)]
     environment = {"CARTWHEEL_SERVICE_HOST": "10.0.0.1", "CARTWHEEL_MEMORY_BUDGET": "1GiB"}
     ran = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (ran.returncode, "rename it to CARTWHEEL_MEMORY__BUDGET" in ran.stderr) == (2, True)
