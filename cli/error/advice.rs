@@ -17,7 +17,7 @@ fn on(error: &Error) -> Option<String> {
     let advice = match error {
         _ if error.is_tls() => {
             "Check that the node has TLS, that the files of --tls are this cluster's and have not expired, and that \
- the node's certificate names the host of --endpoint."
+ the node's certificate names the host of --endpoint. `cartwheel cert client NAME` replaces a revoked certificate."
         }
         Error::LoginWithoutTls => "Pass --tls DIR or set CARTWHEEL_TLS; a cluster without TLS has no users.",
         Error::Unreachable { .. } => {
