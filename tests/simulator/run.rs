@@ -15,7 +15,7 @@ use toml::Table;
 use turmoil::Sim;
 
 use crate::checker;
-use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Incarnations, heal_always};
+use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Incarnations, accept_losses, heal_always};
 use crate::cluster::{
     Addresses, Configure, ExitedNodes, Machine, MemberLists, NodeEnvironment, Placement, config, live, name,
 };
@@ -244,9 +244,17 @@ fn auditor(sim: &mut Sim<'static>, simulation: &Simulation, cluster: &Cluster) -
         return Some(auditor(AUDITOR));
     }
     let (healer, auditor) = (auditor("healer"), auditor(AUDITOR));
-    sim.client(AUDITOR, async {
+    let operator = cluster.named("operator of losses");
+    let audit = async {
         heal_always(healer).await?;
         auditor.look().await
+    };
+    sim.client(AUDITOR, async {
+        tokio::select! {
+            biased;
+            audited = audit => audited,
+            never = accept_losses(operator) => match never {},
+        }
     });
     None
 }

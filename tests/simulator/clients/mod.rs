@@ -56,6 +56,7 @@ pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,
 };
+pub(crate) use recovery::accept_losses;
 pub use tail_latency::check_tail_latency;
 pub(crate) use typed_worker::TypedLoad;
 pub use work::{RetryPolicy, work};

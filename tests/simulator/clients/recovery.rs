@@ -1,5 +1,7 @@
 //! After the faults: an operator does what `cartwheel health` advises until the cluster is healthy, and joins a node.
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use cartwheel::bucket::is_of_nodes;
@@ -124,9 +126,6 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
     let is_listed =
         |node: &NodeId| seen.cluster.members.iter().any(|own| own.node == *node && own.state != MemberState::Removed);
     let has = |is_wanted: fn(&Cause) -> bool| seen.health.causes.iter().any(is_wanted);
-    if has(|cause| matches!(cause, Cause::LostMajority { .. })) && has_lost_two_disks(cluster) {
-        cluster.command("command: recovery of members", "accept the loss of data", client.accept_data_loss().await);
-    }
     let has_removed_owner = has(|cause| matches!(cause, Cause::RemovedOwner { .. }));
     if lost.filter(is_listed).is_some() || has_removed_owner {
         // Each bucket needs n members without the lost one.
@@ -177,11 +176,25 @@ async fn reset_replication(cluster: &Cluster, client: &Client, described: &Clust
     }
 }
 
-/// Whether a destroyed node and another store may count as lost at once. With fewer losses no slice may be refused.
-fn has_lost_two_disks(cluster: &Cluster) -> bool {
+/// Accepts each loss of a majority that the cluster reports, once two nodes have lost their stores. The faults leave a
+/// copy of each record, but may strike before a rebuild has ended. No checker excuses a loss for that.
+pub(crate) async fn accept_losses(cluster: Cluster) -> Infallible {
+    while nodes_with_lost_stores(&cluster) < 2 {
+        cluster.sleep(LOOK_EVERY).await;
+    }
+    loop {
+        let client = cluster.library_client(cluster.serving(), 4, None).await;
+        if client.cluster().await.is_ok_and(|seen| !seen.buckets_with_lost_slices.is_empty()) {
+            cluster.command("command: recovery of members", "accept the loss", client.accept_data_loss().await);
+        }
+        cluster.sleep(4 * LOOK_EVERY).await;
+    }
+}
+
+fn nodes_with_lost_stores(cluster: &Cluster) -> usize {
     let history = cluster.history.borrow();
-    let mut others = history.wipes.iter().map(|(_, node)| node).chain(history.rolled_back.keys());
-    !history.destroyed.is_empty() && others.any(|node| !history.destroyed.contains_key(node))
+    let wiped = history.wipes.iter().map(|(_, node)| node);
+    BTreeSet::from_iter(wiped.chain(history.rolled_back.keys()).chain(&history.lost)).len()
 }
 
 /// Force-removes a destroyed node. While another owner is rebuilding, a linearizable bucket needs `--accept-data-loss`.
