@@ -7,13 +7,16 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::mpsc::sync_channel;
 
-use cartwheel::store::ReplicaStore;
+use bytes::Bytes;
+use cartwheel::store::{Batch, Durability, Family, ReplicaStore, StorePart};
 use cartwheel_storage::{RocksStore, file_system_of};
 use tempfile::TempDir;
 
+use crate::bulk::until;
 use crate::child;
-use crate::contract::{Subject, a_failed_write_fails_everything_later};
+use crate::contract::{Shard, Subject, a_failed_write_fails_everything_later, key};
 use crate::rocks::options;
 
 const CHILD: &str = "full_disk::child_on_a_disk_that_fills_up";
@@ -23,16 +26,25 @@ const ON_A_SMALL_DISK: &str = r#"mount -t tmpfs -o size=64m cartwheel "$0" && ex
 
 #[test]
 fn a_full_disk_fails_everything_later_and_nothing_earlier() {
+    run_on_a_small_disk("a_full_disk_fails_everything_later_and_nothing_earlier", CHILD);
+}
+
+#[test]
+fn a_compaction_succeeds_after_an_earlier_one_has_met_a_full_disk() {
+    let test = "a_compaction_succeeds_after_an_earlier_one_has_met_a_full_disk";
+    run_on_a_small_disk(test, "full_disk::child_that_compacts_on_a_full_disk");
+}
+
+fn run_on_a_small_disk(test: &str, child: &str) {
     let directory = TempDir::new().unwrap();
     let fence = fence(directory.path());
     let fence: Vec<_> = fence.iter().map(String::as_str).collect();
     let mut probe = Command::new(fence[0]);
     let probe = probe.args(&fence[1..]).arg("true").stderr(Stdio::null());
     if !probe.status().is_ok_and(|status| status.success()) {
-        let test = "a_full_disk_fails_everything_later_and_nothing_earlier";
         return child::skip(test, "no mount namespace for a small disk");
     }
-    let ran = child::command(&fence, CHILD, directory.path()).output().unwrap();
+    let ran = child::command(&fence, child, directory.path()).output().unwrap();
     let printed = String::from_utf8_lossy(&ran.stdout);
     assert!(ran.status.success(), "{printed}");
     assert!(printed.contains("1 passed"), "{printed}");
@@ -88,4 +100,37 @@ fn child_on_a_disk_that_fills_up() {
     if child::directory().is_some() {
         a_failed_write_fails_everything_later(SmallDisk::new());
     }
+}
+
+#[test]
+fn child_that_compacts_on_a_full_disk() {
+    if child::directory().is_none() {
+        return;
+    }
+    let disk = SmallDisk::new();
+    let compacts = || {
+        let (sender, ended) = sync_channel(1);
+        disk.store.compact(StorePart::Partitions(0..=u16::MAX), Box::new(move |outcome| sender.send(outcome).unwrap()));
+        ended.recv().unwrap().is_ok()
+    };
+    let mut batch = Batch::new();
+    for number in 0..8000 {
+        batch.put(Family::Objects, key(number), Bytes::from_iter(rand::random_iter().take(1000)));
+    }
+    Shard::attach(&disk, 0, 1).commit(batch, Durability::Synced);
+    assert!(compacts());
+
+    disk.break_writes();
+    let filler = File::options().write(true).open(disk.filler()).unwrap();
+    filler.set_len(filler.metadata().unwrap().len() - (1 << 20)).unwrap();
+    drop(filler);
+    assert!(!compacts());
+
+    disk.mend();
+    // RocksDB looks for free space every few seconds.
+    until("a compaction succeeds", || {
+        // As the error advises.
+        fs::remove_file(disk.mount.join("store/cartwheel.rewriting")).unwrap();
+        compacts()
+    });
 }
