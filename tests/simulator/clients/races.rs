@@ -16,7 +16,6 @@ use crate::feature::{Feature, Features};
 use crate::time::{millis, secs};
 
 const CLAIMS: [(&str, ConflictRule); 2] = [("claims", ConflictRule::Siblings), ("latest-claims", ConflictRule::Lww)];
-const FLUSHED: &str = "flushed";
 const PIPELINES: (&str, u8) = ("pipelines", 11);
 
 /// How long the last checks may wait for the cluster to heal after the faults.
@@ -36,7 +35,7 @@ pub async fn race(cluster: Cluster, features: &Features, until: Duration) {
         }
         cluster.sleep(millis(200)).await;
     }
-    let races = Races { cluster: &cluster, clients: &clients, until };
+    let races = Races { cluster: &cluster, clients: &clients, life: cluster.now().as_millis(), until };
     // One lost disk may take a put with w = 1.
     let keeps_disks = !features.destroys_records();
     join3(
@@ -51,6 +50,8 @@ struct Races<'a> {
     cluster: &'a Cluster,
     /// Each talks to one node.
     clients: &'a [Client],
+    /// Tells this life of the racers' host from earlier ones, whose requests may still take effect.
+    life: u128,
     until: Duration,
 }
 
@@ -73,7 +74,7 @@ impl Races<'_> {
         }
         let mut rounds = Vec::new();
         while self.cluster.now() < self.until && rounds.len() < 60 {
-            let key = format!("seat-{}", rounds.len());
+            let key = format!("seat-{}-{}", self.life, rounds.len());
             let racers = self.clients.iter().enumerate();
             let put = async |(racer, client): (usize, &Client)| {
                 client.bucket(name).put(&key, racer.to_string()).if_absent().await
@@ -102,15 +103,15 @@ impl Races<'_> {
 
     /// Each client puts a key after a truncation has returned. All acknowledged keys must arrive in the new bucket.
     async fn truncate(&self) {
-        let one = QuorumKind::ONE;
-        if !self.create(Bucket { name: FLUSHED.to_owned(), w: one, ..Bucket::default_bucket(3) }).await {
+        let flushed = &format!("flushed-{}", self.life);
+        if !self.create(Bucket { name: flushed.clone(), w: QuorumKind::ONE, ..Bucket::default_bucket(3) }).await {
             return;
         }
         let admin = &self.clients[0];
         for round in 0..8 {
             self.cluster.sleep(secs(1)).await;
             // After an unknown outcome, the truncation may still happen, and take the puts of a later round.
-            match admin.truncate_bucket(FLUSHED).await {
+            match admin.truncate_bucket(flushed).await {
                 _ if self.cluster.now() >= self.until => return,
                 Err(error) if error.kind() == ErrorKind::OutcomeUnknown => return,
                 Err(_) => continue,
@@ -118,10 +119,10 @@ impl Races<'_> {
             }
             let put = async |(number, client): (usize, &Client)| {
                 let key = format!("{round}-{number}");
-                client.bucket(FLUSHED).put(&key, "value").await.ok().map(|_| key)
+                client.bucket(flushed).put(&key, "value").await.ok().map(|_| key)
             };
             for key in join_all(self.clients.iter().enumerate().map(put)).await.into_iter().flatten() {
-                if !self.arrives(&key).await {
+                if !self.arrives(flushed, &key).await {
                     return;
                 }
             }
@@ -129,10 +130,10 @@ impl Races<'_> {
     }
 
     /// Waits until the owners have a key, which a fallback may hold until the faults end.
-    async fn arrives(&self, key: &str) -> bool {
+    async fn arrives(&self, bucket: &str, key: &str) -> bool {
         loop {
             let is_late = self.cluster.now() > self.until + PATIENCE;
-            match self.clients[0].bucket(FLUSHED).get(key).r(QuorumKind::All).strict().await {
+            match self.clients[0].bucket(bucket).get(key).r(QuorumKind::All).strict().await {
                 Ok(object) if !object.is_absent() => return true,
                 Ok(_) if is_late && self.are_hints_delivered().await => {
                     self.cluster.fail(format!("the put of {key} was acknowledged after a truncation, and is lost"));
