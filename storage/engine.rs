@@ -22,7 +22,7 @@ use crate::compaction::cpu_yield::CpuYield;
 use crate::compaction::reclaim;
 use crate::compaction::throttle::CompactionThrottle;
 use crate::ingestion::{StagedFile, ingest};
-use crate::open::directory::{Lock, allows_zstd};
+use crate::open::directory::Lock;
 use crate::open::log_check;
 use crate::packs::{self, PACKED, pack_of};
 use crate::table_limits::TableLimits;
@@ -55,8 +55,6 @@ pub(crate) struct Engine {
     /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
     is_closing: AtomicBool,
-    /// Whether the last level is written with zstd.
-    pub(crate) has_zstd: AtomicBool,
     /// The directory lock is the last field, so that it is released after the database is closed.
     _lock: Lock,
 }
@@ -110,7 +108,6 @@ impl Engine {
             mark,
             has_lost,
             is_closing: AtomicBool::new(false),
-            has_zstd: AtomicBool::new(allows_zstd(path)),
             _lock: lock,
         })
     }
@@ -480,8 +477,7 @@ fn database(
     let extensions = extensions.iter().copied().map(Family::Extension);
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
     let unopened = |source| OpenError::RocksDb { path: path.to_owned(), source };
-    // The opening starts compactions, before the node knows its cluster version.
-    let mut families = tuning::families(&known, resources, throttle, allows_zstd(path)).map_err(unopened)?;
+    let mut families = tuning::families(&known, resources, throttle).map_err(unopened)?;
     families.extend(unknown_families(path, &known));
     let mut options = tuning::database(chains_logs, resources.preallocates).map_err(unopened)?;
     tuning::bound_open_files(&mut options, resources.open_files_max);

@@ -36,7 +36,6 @@ impl StagedFile {
         directory: &Path,
         table: &Table,
         number: u64,
-        preferred: DBCompressionType,
         compression: &mut TableCompression,
     ) -> io::Result<Self> {
         let slice = table.records.first().map(|(key, _)| key.slice());
@@ -57,7 +56,7 @@ impl StagedFile {
                     (Family::Objects, true) => Some((key, &[][..])),
                     _ => Some((key, &record[..])),
                 });
-            fill(path, records, compression.of(keyspace, preferred)).map_err(io::Error::other)?;
+            fill(path, records, compression.of(keyspace, DBCompressionType::Zstd)).map_err(io::Error::other)?;
             file_bytes += fs::metadata(path)?.len();
         }
         compression.observe(keyspace, table.bytes() as u64, file_bytes);

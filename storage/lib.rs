@@ -31,7 +31,7 @@ mod table_limits;
 mod tuning;
 
 pub use file_system::file_system_of;
-pub use open::directory::{VERSION_MARK, holds_store, is_open};
+pub use open::directory::{VERSION_MARK, holds_store, is_open, mark_version, marked_version, needs_migration};
 pub use open::error::{OpenError, is_disk_full};
 pub use open::library::Library;
 pub use open::offline::OfflineStore;

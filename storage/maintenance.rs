@@ -1,13 +1,11 @@
 //! Flushes and compactions that the store asks of RocksDB.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use cartwheel::store::{Family, StoreError, StoreOperation};
 use rocksdb::properties::{
     BACKGROUND_ERRORS, LIVE_SST_FILES_SIZE, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
     NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
-use rocksdb::{DBCompressionType, FlushOptions, LiveFile};
+use rocksdb::{FlushOptions, LiveFile};
 
 use crate::compaction::level_0::LevelSize;
 use crate::compaction::reclaim::Entries;
@@ -18,21 +16,6 @@ use crate::tuning;
 const RECORD_BYTES: u128 = 1024;
 
 impl Engine {
-    /// Compresses the tables of records that are written to the last level from now on with zstd.
-    pub(crate) fn enable_zstd(&self) {
-        if !self.has_zstd.swap(true, Relaxed)
-            && let Ok(handle) = self.handle(Family::Objects, StoreOperation::Write)
-            // RocksDB applies the options before it writes them to a file, which no opening reads.
-            && let Err(error) = self.db.set_options_cf(handle, &tuning::LAST_LEVEL_WITH_ZSTD)
-        {
-            tracing::warn!(%error, "could not write the options file of RocksDB");
-        }
-    }
-
-    pub(crate) fn last_level_compression(&self) -> DBCompressionType {
-        if self.has_zstd.load(Relaxed) { DBCompressionType::Zstd } else { DBCompressionType::Lz4 }
-    }
-
     /// The size of the tables of records.
     pub(crate) fn table_bytes(&self) -> u64 {
         let handle = self.handle(Family::Objects, StoreOperation::Read).ok();

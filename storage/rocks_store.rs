@@ -22,7 +22,7 @@ use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::{Health, THREAD_ENDED};
 use crate::open::library::Library;
-use crate::open::{directory, loss};
+use crate::open::{directory, loss, migration};
 use crate::readers::{Disk, LOADS_TOGETHER, Load, READER_LINGER, Readers, Wanted};
 use crate::staging::Staging;
 use crate::tuning::Resources;
@@ -98,7 +98,8 @@ impl RocksStore {
         directory::record(&path)?;
         let partitions = options.settings.partitions;
         let noted = if engine.has_lost() { loss::note(&engine, partitions) } else { Ok(()) };
-        let recovered = noted.and_then(|()| loss::recover_ingestions(&engine, partitions));
+        let migrated = noted.and_then(|()| migration::run(&engine));
+        let recovered = migrated.and_then(|()| loss::recover_ingestions(&engine, partitions));
         recovered.map_err(|source| OpenError::Failed { path: path.clone(), source })?;
         Self::start(engine, limits, identity, partitions, Arc::new(disk))
             .map_err(|source| OpenError::Io { path, source })
@@ -249,10 +250,6 @@ impl ReplicaStore for RocksStore {
 
     fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
         self.staging.stage(table, staged);
-    }
-
-    fn enable_zstd(&self) {
-        self.engine.enable_zstd();
     }
 
     fn compact(&self, part: StorePart, ended: Box<dyn FnOnce(Result<(), StoreError>) + Send>) {

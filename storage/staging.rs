@@ -106,7 +106,7 @@ fn flush(engine: &Engine, limits: Limits) -> Limits {
 
 /// Writes the table's file, and waits a bounded time for a flush of the memtables that overlap the table.
 fn stage(engine: &Engine, table: &mut Table, number: u64, compression: &mut TableCompression) {
-    match StagedFile::write(engine.path(), table, number, engine.last_level_compression(), compression) {
+    match StagedFile::write(engine.path(), table, number, compression) {
         Ok(file) => table.file = Some(Box::new(file)),
         Err(error) => {
             tracing::warn!(%error, "could not write a table file: its records go through the log")

@@ -44,15 +44,13 @@ const INDEX_PARTITION_BYTES: usize = 2 * 1024;
 /// The first level with Ribbon filters, which take 30 % less memory than Bloom filters, and thrice the time to build.
 const RIBBON_FROM_LEVEL: i32 = 5;
 
-/// The compression of the last level from cluster version 3 on: zstd, with a dictionary of samples from the first 2 MB
+/// The compression of the last level: zstd, with a dictionary of samples from the first 2 MB
 /// of each table. A trained dictionary saves 3 % more, and makes each read from the disk 5 µs slower.
 ///
 /// With a dictionary, RocksDB 11.8.1 creates a zstd context for each block, which takes an eighth of a compaction's CPU
 /// on a virtual machine. zstd in the upper levels too would cost each write a sixth more CPU.
-pub(crate) const LAST_LEVEL_WITH_ZSTD: [(&str, &str); 2] = [
-    ("bottommost_compression", "kZSTD"),
-    ("bottommost_compression_opts", "{enabled=true;level=1;max_dict_bytes=16384;max_dict_buffer_bytes=2000000}"),
-];
+const LAST_LEVEL_WITH_ZSTD: &str = "bottommost_compression=kZSTD;\
+    bottommost_compression_opts={enabled=true;level=1;max_dict_bytes=16384;max_dict_buffer_bytes=2000000}";
 
 /// The memtable size of a column family. All other families are small compared with those of the records.
 fn memtable_bytes(family: Family, objects: usize) -> usize {
@@ -173,7 +171,6 @@ pub(crate) fn families(
     families: &[Family],
     resources: Resources,
     throttle: &CompactionThrottle,
-    has_zstd: bool,
 ) -> Result<Vec<ColumnFamilyDescriptor>, rocksdb::Error> {
     let cache = Cache::new_hyper_clock_cache(resources.block_cache_bytes, 0);
     let descriptor = |family: &Family| {
@@ -184,10 +181,7 @@ pub(crate) fn families(
             Family::Hints | Family::Index => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
-                if has_zstd {
-                    let named = LAST_LEVEL_WITH_ZSTD.map(|(name, value)| format!("{name}={value}"));
-                    options = options.get_options_from_string(named.join(";"))?;
-                }
+                options = options.get_options_from_string(LAST_LEVEL_WITH_ZSTD)?;
                 divide_memtable(&mut options, memtable_bytes);
                 tune_for_records(&mut options, &cache);
                 filter_partition_keys(&mut options);

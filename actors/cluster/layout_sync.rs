@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::Phases;
 use crate::bridge::{CallError, PeerUp, Peers};
-use crate::ring::actor::{Follow, PeerHasVersion1, RingActor};
+use crate::ring::actor::{Follow, RingActor};
 use crate::ring::layout_transfer::pull_layout;
 use crate::runtime::Snapshot;
 
@@ -91,12 +91,7 @@ impl LayoutSource {
 
     /// Fetches the layout of a peer, which includes all buckets that the peer knows.
     async fn fetch(&self, peer: NodeId) -> Result<(), CallError> {
-        let pulled = pull_layout(&self.peers, &self.ring.current(), peer).await;
-        if let Err(CallError::Refused(RequestError::VersionInactive { .. })) = pulled {
-            // A restart of the ring actor loses the message, which the next fetch sends again.
-            let _ = self.ring_actor.send(PeerHasVersion1).await;
-        }
-        let Some(state) = pulled? else {
+        let Some(state) = pull_layout(&self.peers, &self.ring.current(), peer).await? else {
             return Ok(());
         };
         let is_news = {

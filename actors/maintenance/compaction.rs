@@ -1,4 +1,4 @@
-//! The job `compaction`: rewrites the store once after the activation of cluster version 3, and for each erasure
+//! The job `compaction`: rewrites the store once after a migration, and for each erasure
 //! (TOMBSTONE_GC.md, "Erasure"). `src/background/compaction.rs` has the order of its phases.
 
 use std::ops::RangeInclusive;
@@ -10,7 +10,6 @@ use cartwheel::background::{Compaction, CompactionPhase, Delivered, JobProgress,
 use cartwheel::coordination::retry_window_ms;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::replica::Action;
 use cartwheel::ring::layout::Phase;
 use cartwheel::store::index::TombstoneEntry;
@@ -102,13 +101,12 @@ struct CompactionJob<'a> {
 }
 
 impl CompactionJob<'_> {
-    /// Takes the next step, and returns its phase; `None` before cluster version 3.
+    /// Takes the next step, and returns its phase; `None` once the store is closed.
     async fn step(&mut self) -> Result<Option<CompactionPhase>, Blocker> {
         let (node, ring) = (self.node, self.node.ring());
-        let Some(store) = node.store.upgrade().filter(|_| ring.active_version() >= VERSION_OF_1_2) else {
+        let Some(store) = node.store.upgrade() else {
             return Ok(None);
         };
-        store.enable_zstd();
         let disk = store.disk_usage();
         drop(store);
         let state = match node.rebuild.compaction() {

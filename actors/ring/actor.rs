@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
@@ -37,8 +36,6 @@ use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 /// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
 
-/// The time in which the other peers can send a later layout. It ends before a starting node opens its client port.
-const OTHER_PEERS_WAIT: Duration = Duration::from_millis(1500);
 
 type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
 
@@ -58,8 +55,6 @@ pub struct RingActor {
     /// Whether a write has failed, which shuts the node down. Replicas notice only at a write, and an empty node never
     /// writes.
     has_failed: bool,
-    /// Whether the node has started with a store that is not complete, and so may not know its cluster's version.
-    is_new: bool,
 }
 
 impl RingActor {
@@ -72,9 +67,7 @@ impl RingActor {
         completeness: Arc<Locked<Completeness>>,
         fatal: Fatal,
     ) -> Result<Self, StoreError> {
-        let is_new = !completeness.lock().store_state.is_complete;
         let mut actor = Self {
-            is_new,
             node,
             clock,
             ring,
@@ -206,8 +199,10 @@ impl Handler<Follow> for RingActor {
 impl RingActor {
     fn follow(&mut self, state: LayoutState) -> ResponseActFuture<Self, Result<(), RequestError>> {
         let known = self.newest();
-        if state.epoch.metadata.version < CLUSTER_VERSIONS.min && state.epoch.revision() > known.epoch.revision() {
-            let cause = UnsupportedCluster::Version1.to_string();
+        let active = state.epoch.metadata.version;
+        // The nodes of the last release were down when this node started, and go on in a version that it has left.
+        if active < CLUSTER_VERSIONS.min && state.epoch.revision() > known.epoch.revision() {
+            let cause = UnsupportedCluster::TooOld { active }.to_string();
             (self.fatal)(&cause);
             return Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }));
         }
@@ -254,24 +249,6 @@ impl Handler<SaveStoreState> for RingActor {
     fn handle(&mut self, _: SaveStoreState, _: &mut Self::Context) -> Saved<()> {
         let store_state = self.completeness.lock().store_state.to_bytes();
         self.save(Bytes::from_static(StoreState::KEY), store_state)
-    }
-}
-
-/// A peer has refused a message, since it has cluster version 1.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct PeerHasVersion1;
-
-impl Handler<PeerHasVersion1> for RingActor {
-    type Result = ();
-
-    fn handle(&mut self, _: PeerHasVersion1, context: &mut Self::Context) {
-        context.run_later(OTHER_PEERS_WAIT, |actor, _| {
-            // Stop only a new store that still has the founding layout. Otherwise the peer is merely behind.
-            if actor.is_new && actor.newest().epoch.after == Revision::default() {
-                (actor.fatal)(&UnsupportedCluster::Version1.to_string());
-            }
-        });
     }
 }
 

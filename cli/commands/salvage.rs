@@ -28,7 +28,7 @@ use serde::Serialize;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::node::sources::Sources;
-use crate::node::{self, NodeStore, Purpose};
+use crate::node::{self, NodeStore};
 use crate::output::{self, Format};
 use crate::policy::policy;
 use offer::{Offered, Offers};
@@ -201,7 +201,7 @@ impl<'a> LostStore<'a> {
         if is_open(path) {
             return Err(refused(path, "its node is running: only a stopped node can be salvaged"));
         }
-        let store = NodeStore::open(Purpose::Salvage, config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
+        let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
         Ok(Self { store, path })
     }
 

@@ -6,8 +6,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use cartwheel::admission::FileNeeds;
-use cartwheel::cluster::UnsupportedCluster;
-use cartwheel::config::{Config, MemoryParts};
+use cartwheel::config::{Config, MemoryParts, TlsMode};
 use cartwheel::consensus::register::Ports;
 use cartwheel::gossip::membership::Bootstrap;
 use cartwheel_actors::extension::Extension;
@@ -22,10 +21,11 @@ use clap::{Args, ValueHint};
 use sd_notify::NotifyState;
 use serde::Serialize;
 
+use crate::connection;
 use crate::error::failure::Failure;
 use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
-    Asking, FirstContact, Host, LogFormat, NodeStore, Purpose, ServeError, StopReason, Stopping, TlsFiles,
+    Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles,
     divide_open_files, load, restart, start_logs, version_mark,
 };
 use crate::output::{self, Format};
@@ -90,6 +90,11 @@ impl Serve {
         let (mut config, memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
         let tls_files = TlsFiles::load(&config.tls, Some(config.node.id))?;
         let tls = tls_files.as_ref().map(|files| Arc::clone(&files.tls));
+        let client_tls = tls.as_ref().filter(|_| config.tls.mode == TlsMode::Required);
+        let client_tls = client_tls.map(|tls| tls.client_config().into());
+        connection::block_on(async {
+            Ok(version_mark::check_peers(&config, client_tls.as_ref()).await.map_err(ServeError::from)?)
+        })?;
         tls_files.into_iter().try_for_each(TlsFiles::watch).map_err(ServeError::from)?;
         let clients = config.clients.connections_max;
         let http = HttpServer::connections_max(clients);
@@ -111,26 +116,21 @@ impl Serve {
         config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
-        let store = NodeStore::open(Purpose::Serve, &config, memory, &extensions, open_files_max, accept_lost_writes)?;
+        let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;
         }
-        let directory = PathBuf::from(&config.node.data_dir);
         let system = actix_rt::System::new();
         let served = system.block_on(self.serve((config, tls), memory, extensions, &store, format));
         // Dropping the system ends this thread's actors, which hold references to the store.
         drop(system);
         store.close();
-        if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served {
-            // The peers have turned out to run cluster version 1, which this program refuses.
-            if *cause == UnsupportedCluster::Version1.to_string() {
-                return Err(ServeError::from(version_mark::take_back(&directory)).into());
-            }
-            if is_disk_full(cause) {
-                tracing::error!(%cause, "the disk is full: the node restarts");
-                let error = restart();
-                tracing::error!(%error, "could not restart");
-            }
+        if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served
+            && is_disk_full(cause)
+        {
+            tracing::error!(%cause, "the disk is full: the node restarts");
+            let error = restart();
+            tracing::error!(%error, "could not restart");
         }
         served
     }

@@ -5,10 +5,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, TlsMode, TlsSection, founding_version_as_toml, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
-use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_client::{Client, ClientBuilder, Error, Tls};
 use tokio::time::sleep;
 
@@ -32,7 +30,6 @@ pub enum Asking {
     Patiently,
 }
 
-type SeedReply = Result<FoundingDescription, UnsupportedCluster>;
 
 /// The reply of a seed, which is not saved yet.
 pub struct FirstContact {
@@ -141,25 +138,16 @@ async fn ask(seeds: &str, tls: Option<&Tls>, asking: Asking) -> Result<FoundingD
             };
         }
     }
-    match asked {
-        Ok(Ok(founding)) => Ok(founding),
-        Ok(Err(unsupported)) => Err(ServeError::Start(unsupported.into()).into()),
-        Err(cause) => Err(ServeError::Seed { seed: seeds.to_owned(), cause: Box::new(cause) }.into()),
-    }
+    asked.map_err(|cause| ServeError::Seed { seed: seeds.to_owned(), cause: Box::new(cause) }.into())
 }
 
-async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<SeedReply, Error> {
+async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<FoundingDescription, Error> {
     let builder = Client::builder().endpoints(listed(seeds));
     let client = tls.cloned().into_iter().fold(builder, ClientBuilder::tls).build().await?;
-    let founding = client.ask(&Founding {}).await?;
-    // If this request is refused, the node learns the version only from its first peer, after it has created a store.
-    if client.cluster().await.is_ok_and(|cluster| cluster.version < CLUSTER_VERSIONS.min) {
-        return Ok(Err(UnsupportedCluster::Version1));
-    }
-    Ok(Ok(founding))
+    client.ask(&Founding {}).await
 }
 
-fn is_unanswered(asked: &Result<SeedReply, Error>) -> bool {
+fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {
     matches!(asked, Err(Error::Unreachable { .. } | Error::TimedOut { .. }))
 }
 

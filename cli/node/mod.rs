@@ -20,5 +20,5 @@ pub use host::divide_open_files;
 pub use host::restart;
 pub use serve_error::ServeError;
 pub use stop::{StopReason, Stopping};
-pub use store::{NodeStore, Purpose};
+pub use store::NodeStore;
 pub use tls_files::{TlsFiles, TlsFilesError};

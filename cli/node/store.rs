@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cartwheel::cluster::UnsupportedCluster;
 use cartwheel::config::{Config, MemoryParts, StorageKind};
 use cartwheel::node::StoreId;
 use cartwheel::store::{Identity, ReplicaStore};
 use cartwheel_actors::extension::Extension;
-use cartwheel_actors::node::StartError;
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use cartwheel_storage::{OpenError, OpenOptions, RocksStore, file_system_of, holds_store};
 
@@ -30,11 +28,6 @@ const LOCK_POLL: Duration = Duration::from_millis(50);
 /// Interval between attempts to open a store on a full disk.
 const SPACE_POLL: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    Serve,
-    Salvage,
-}
 
 pub enum NodeStore {
     Rocks(Arc<RocksStore>),
@@ -47,7 +40,6 @@ pub enum NodeStore {
 
 impl NodeStore {
     pub fn open(
-        purpose: Purpose,
         config: &Config,
         memory: MemoryParts,
         extensions: &[Extension],
@@ -69,11 +61,7 @@ impl NodeStore {
                 Ok(Self::Memory { store, id })
             }
             StorageKind::Rocksdb => {
-                match version_mark::check(config.node.data_dir.as_ref()) {
-                    // Salvage accepts version 1: a force-removed node misses the upgrade, and records have one format.
-                    Err(StartError::Version(UnsupportedCluster::Version1)) if purpose == Purpose::Salvage => {}
-                    checked => checked?,
-                }
+                version_mark::check(config.node.data_dir.as_ref())?;
                 let options = OpenOptions {
                     path: config.node.data_dir.clone().into(),
                     node: config.node.id,

@@ -1,30 +1,50 @@
-//! The active cluster version, in the name of an empty file of the data directory.
-//!
-//! The store has the version too, but opening RocksDB changes files. By the mark, a program that is too old or too new
-//! leaves the directory untouched. A store without a mark has version 1.
+//! The cluster version of a data directory: checked before the store is opened, and marked while the node runs.
 
 use std::convert::Infallible;
 use std::path::Path;
-use std::{fs, io};
+use std::time::Duration;
 
 use cartwheel::cluster::UnsupportedCluster;
-use cartwheel::config::{Config, StorageKind};
+use cartwheel::config::{Config, StorageKind, listed};
 use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel_actors::node::{Node, StartError};
-use cartwheel_storage::{VERSION_MARK, holds_store};
+use cartwheel_client::{Client, Tls};
+use cartwheel_storage::{holds_store, mark_version, marked_version, needs_migration};
+use futures::future::join_all;
 
-/// Fails if the directory's highest version mark, or a store without a mark, is not supported by this program.
+/// How long a start waits for the cluster version of a peer. A peer that is down refuses the connection sooner.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Refuses the directory of a newer program, which stays untouched.
 pub fn check(directory: &Path) -> Result<(), StartError> {
-    // An unreadable directory is reported when the store is opened.
-    let Ok(files) = fs::read_dir(directory) else {
+    let active = marked_version(directory).unwrap_or_default().max(CLUSTER_VERSIONS.min);
+    Ok(UnsupportedCluster::check(active, CLUSTER_VERSIONS)?)
+}
+
+/// Refuses to migrate or create a store beside nodes that run an older cluster version, since their release could not
+/// take the directory back.
+pub async fn check_peers(config: &Config, tls: Option<&Tls>) -> Result<(), StartError> {
+    let directory = Path::new(&config.node.data_dir);
+    let may_be_old = !holds_store(directory) && config.cluster.founding_version < CLUSTER_VERSIONS.min;
+    if !may_be_old && !needs_migration(directory) {
         return Ok(());
-    };
-    let marks = files.flatten().filter_map(|file| file.file_name().to_str()?.strip_prefix(VERSION_MARK)?.parse().ok());
-    match marks.max() {
-        Some(active) => Ok(UnsupportedCluster::check(active, CLUSTER_VERSIONS)?),
-        None if holds_store(directory) => Err(UnsupportedCluster::Version1.into()),
-        None => Ok(()),
     }
+    let peers = config.cluster.members.iter().filter(|member| member.id != config.node.id);
+    let addresses = peers.map(|member| member.client.as_str()).chain(listed(&config.node.seed));
+    let replies = join_all(addresses.map(|address| tokio::time::timeout(PEER_TIMEOUT, version_at(address, config, tls))));
+    // An empty node of the last release reports an old version until it has reached a peer.
+    match replies.await.into_iter().flatten().flatten().max() {
+        Some(active) if active < CLUSTER_VERSIONS.min => Err(UnsupportedCluster::TooOld { active }.into()),
+        _ => Ok(()),
+    }
+}
+
+async fn version_at(address: &str, config: &Config, tls: Option<&Tls>) -> Option<u16> {
+    let mut builder = Client::builder().endpoints([address]).cluster(config.cluster.id);
+    if let Some(tls) = tls {
+        builder = builder.tls(tls.clone());
+    }
+    Some(builder.build().await.ok()?.cluster().await.ok()?.version)
 }
 
 /// Writes a mark whenever a newer cluster version becomes active. For a store in memory, `u16::MAX` waits forever.
@@ -32,26 +52,10 @@ pub async fn keep(node: &Node, config: &Config) -> Infallible {
     let mut version = if config.storage.kind == StorageKind::Memory { u16::MAX } else { CLUSTER_VERSIONS.min };
     loop {
         version = node.version_after(version).await;
-        if let Err(error) = mark(config.node.data_dir.as_ref(), version) {
+        if let Err(error) = mark_version(config.node.data_dir.as_ref(), version) {
             tracing::warn!(%error, version, "could not mark the data directory with the active version");
         }
     }
-}
-
-/// Removes the mark of a new store whose peers turn out to run version 1, and returns the error for that. Release 1.1
-/// may take over this store, and would leave the wrong mark in place.
-pub fn take_back(directory: &Path) -> StartError {
-    let removed = fs::remove_file(directory.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min)));
-    if let Err(error) = removed
-        && error.kind() != io::ErrorKind::NotFound
-    {
-        tracing::warn!(%error, "could not remove the version mark of the data directory");
-    }
-    UnsupportedCluster::Version1.into()
-}
-
-fn mark(directory: &Path, version: u16) -> io::Result<()> {
-    fs::write(directory.join(format!("{VERSION_MARK}{version}")), "")
 }
 
 #[cfg(test)]
@@ -59,17 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_without_a_mark_or_with_that_of_a_newer_version_is_refused() {
+    fn only_the_mark_of_a_newer_version_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        assert!(check(path).is_ok());
-        fs::write(path.join("CURRENT"), "").unwrap();
-        std::assert_matches!(check(path), Err(StartError::Version(UnsupportedCluster::Version1)));
-        for version in CLUSTER_VERSIONS.min..=CLUSTER_VERSIONS.max {
-            mark(path, version).unwrap();
+        for version in 1..=CLUSTER_VERSIONS.max {
             assert!(check(path).is_ok());
+            mark_version(path, version).unwrap();
         }
-        mark(path, CLUSTER_VERSIONS.max + 1).unwrap();
+        assert!(check(path).is_ok());
+        mark_version(path, CLUSTER_VERSIONS.max + 1).unwrap();
         std::assert_matches!(check(path), Err(StartError::Version(UnsupportedCluster::TooNew { .. })));
     }
 }

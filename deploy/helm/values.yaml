@@ -10,7 +10,7 @@ cluster:
   # Required: cluster.id of the files that `cartwheel cluster init` has written.
   id: ""
   # cluster.founding_version of the same files, or 1 if they lack it. This number never changes, even in an upgrade.
-  # The default is that of release 1.0. A new cluster with it begins at cluster version 2, and needs an activation.
+  # The default is that of release 1.0. A new cluster with it begins at cluster version 3, and needs an activation.
   foundingVersion: 1
   # The ids of the founding members. This list never changes, even when a founder leaves.
   # A sole founder must be the only entry of `nodes` at the installation.

@@ -19,16 +19,17 @@ pub enum UnsupportedCluster {
     )]
     TooNew { active: u16, spoken: VersionRange },
     #[error(
-        "cluster version 1 is active, and this program needs version 2: run release 1.1 on all nodes, then `cartwheel cluster upgrade`, and start this program once `cartwheel cluster status` at this node shows version 2"
+        "cluster version {active} is active, and this program joins no running cluster below version {}: stop all nodes before you start it on any, or first upgrade the cluster one release at a time, each with `cartwheel cluster upgrade`",
+        CLUSTER_VERSIONS.min
     )]
-    Version1,
+    TooOld { active: u16 },
 }
 
 impl UnsupportedCluster {
     /// Checks the active version of a cluster against the versions that a program speaks (COMPATIBILITY.md).
     pub fn check(active: u16, spoken: VersionRange) -> Result<(), Self> {
         if active < CLUSTER_VERSIONS.min {
-            return Err(Self::Version1);
+            return Err(Self::TooOld { active });
         }
         if active > spoken.max {
             return Err(Self::TooNew { active, spoken: VersionRange { min: CLUSTER_VERSIONS.min, ..spoken } });

@@ -169,8 +169,6 @@ pub trait ReplicaStore: Committer {
         staged(table);
     }
 
-    /// Lets the store write the formats of cluster version 3, which release 1.1 can't read. Holds until the store closes.
-    fn enable_zstd(&self) {}
 
     /// Rewrites files without the values that were replaced or removed, and calls `ended` on any thread. The caller
     /// requests one compaction at a time.

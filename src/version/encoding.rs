@@ -40,7 +40,7 @@ const REGISTER: u8 = 0b1_1000;
 const VOTE: u8 = 0b110_0000;
 const CRC_AT: usize = 1;
 const DIGEST_AT: usize = 5;
-const LIVE_AT: usize = 21;
+pub(super) const LIVE_AT: usize = 21;
 pub(super) const BODY_AT: usize = 25;
 
 pub(super) const TAG_LIVE: u64 = 1;
@@ -257,7 +257,7 @@ impl Record {
 }
 
 #[inline]
-fn with_checksum(mut bytes: Vec<u8>) -> Bytes {
+pub(super) fn with_checksum(mut bytes: Vec<u8>) -> Bytes {
     let checksum = crc32c::crc32c(&bytes[DIGEST_AT..]);
     bytes[CRC_AT..DIGEST_AT].copy_from_slice(&checksum.to_be_bytes());
     bytes.into()

@@ -24,6 +24,7 @@ mod encoding;
 mod expiry;
 mod feed_dot;
 mod fields;
+mod first_form;
 mod history;
 mod merge;
 mod planted;

@@ -4,12 +4,15 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::message::hello::{CLUSTER_VERSIONS, VERSION_OF_1_2};
+use cartwheel::message::hello::CLUSTER_VERSIONS;
 use cartwheel::store::{Batch, Family, Identity, OLDEST_STORE_FORMAT, STORE_FORMAT, StoreError};
+
+use rocksdb::{DB, Options};
 
 use crate::OpenError;
 use crate::commit::journal::{self, Journal};
@@ -33,9 +36,27 @@ pub const VERSION_MARK: &str = "cartwheel.version-";
 const BEFORE_CREATION: [&str; 9] =
     [LOCK_FILE, PREFIX, VERSION_MARK, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
 
-/// Whether cluster version 3 was active in the directory, so that release 1.1 never opens its store again.
-pub(crate) fn allows_zstd(path: &Path) -> bool {
-    path.join(format!("{VERSION_MARK}{VERSION_OF_1_2}")).exists()
+/// The newest cluster version that the directory is marked with. Opening RocksDB would tell too, but changes files.
+pub fn marked_version(path: &Path) -> Option<u16> {
+    highest_number(path, VERSION_MARK)
+}
+
+/// Marks the directory durably with a cluster version that is active.
+pub fn mark_version(path: &Path, version: u16) -> io::Result<()> {
+    File::create(path.join(format!("{VERSION_MARK}{version}")))?;
+    File::open(path)?.sync_all()
+}
+
+/// Whether the directory has a store from before the spoken cluster versions. A store without a mark has version 1.
+pub fn needs_migration(path: &Path) -> bool {
+    holds_store(path) && marked_version(path).unwrap_or(1) < CLUSTER_VERSIONS.min
+}
+
+/// The highest number that follows `prefix` in the name of a file.
+fn highest_number<T: FromStr + Ord>(path: &Path, prefix: &str) -> Option<T> {
+    // An unreadable directory is reported when the store is opened.
+    let files = fs::read_dir(path).into_iter().flatten().flatten();
+    files.filter_map(|file| file.file_name().to_str()?.strip_prefix(prefix)?.parse().ok()).max()
 }
 
 /// Whether a directory holds a store, even a damaged one.
@@ -80,8 +101,7 @@ pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
     restrict_to_owner(path).map_err(failed)?;
     if !holds_store(path) {
         // The mark is durable before the store exists, since a store without a mark counts as one of cluster version 1.
-        File::create(path.join(format!("{VERSION_MARK}{}", CLUSTER_VERSIONS.min))).map_err(failed)?;
-        File::open(path).and_then(|directory| directory.sync_all()).map_err(failed)?;
+        mark_version(path, CLUSTER_VERSIONS.min).map_err(failed)?;
     }
     Ok(lock)
 }
@@ -203,15 +223,25 @@ pub(crate) const PREFIX: &str = "cartwheel.format-";
 
 /// Refuses a store with a format that is too old or too new, without changing any file.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
-    // An unreadable directory is reported when the store is opened.
-    let files = fs::read_dir(path).into_iter().flatten().flatten();
-    let formats = files.filter_map(|file| file.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok());
-    match formats.max() {
-        Some(found) if !(OLDEST_STORE_FORMAT..=STORE_FORMAT).contains(&found) => {
+    if !holds_store(path) && highest_number::<u32>(path, PREFIX).is_none() {
+        return Ok(());
+    }
+    match highest_number(path, PREFIX).or_else(|| format_in_identity(path)) {
+        Some(found) if found < OLDEST_STORE_FORMAT => Err(OpenError::OfRelease01 { path: path.to_owned(), found }),
+        Some(found) if found > STORE_FORMAT => {
             Err(OpenError::UnknownFormat { path: path.to_owned(), found, supported: STORE_FORMAT })
         }
         _ => Ok(()),
     }
+}
+
+/// The format of a store without a format file, as the formats before 6 are. A read-only opening changes no file.
+fn format_in_identity(path: &Path) -> Option<u32> {
+    let meta = Family::Meta.name();
+    // Any other fault is reported when the store is opened.
+    let db = DB::open_cf_for_read_only(&Options::default(), path, [&meta], false).ok()?;
+    let identity = db.get_cf(db.cf_handle(&meta)?, Identity::KEY).ok()??;
+    identity.first_chunk().copied().map(u32::from_be_bytes)
 }
 
 /// Creates the store's format file. If a power cut loses the file, the store's identity still has the format.

@@ -35,6 +35,11 @@ pub enum OpenError {
     },
     #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
+    #[error(
+        "{} has format {found}, of release 0.1: start that release on it, save each bucket with its `cartwheel export BUCKET BUCKET.jsonl`, and load the files into a new cluster with this `cartwheel import`",
+        path.display()
+    )]
+    OfRelease01 { path: PathBuf, found: u32 },
     /// The store's identity has a wrong length or checksum.
     #[error("the identity of {} ({len} bytes) is damaged", path.display())]
     DamagedIdentity { path: PathBuf, len: usize },

@@ -24,15 +24,21 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?.into_iter().map(|(key, _)| key);
     let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
-    // Mark every partition, so that `recover_ingestions` rebuilds the indexes: they would not fit into one batch.
-    for partition in 0..partitions {
-        File::create(engine.path().join(format!("{MARKER}{partition}-0"))).map_err(unmarked)?;
-    }
+    // The indexes would not fit into one batch.
+    mark_for_recount(engine, partitions)?;
     // Make all changes in one batch, because the synced mark shows the loss only until the next write.
     engine.write([&batch].into_iter())?;
     engine.sync()?;
     // Sync the mark, or a power cut could bring back the old mark that shows the loss.
     engine.sync_mark()
+}
+
+/// Marks every partition durably, so that [`recover_ingestions`] recomputes its leaves and index entries.
+pub(super) fn mark_for_recount(engine: &Engine, partitions: u32) -> Result<(), StoreError> {
+    for partition in 0..partitions {
+        File::create(engine.path().join(format!("{MARKER}{partition}-0"))).map_err(unmarked)?;
+    }
+    File::open(engine.path()).and_then(|directory| directory.sync_all()).map_err(unmarked)
 }
 
 fn recounted(engine: &Engine, partitions: u32) -> Result<Recount, StoreError> {
@@ -69,6 +75,6 @@ fn recounted_partition(engine: &Engine, partitions: u32, partition: PartitionId)
     Ok(recount.after_ingestion(engine.get(Family::Meta, StoreState::KEY)?.as_ref()))
 }
 
-fn unmarked(error: io::Error) -> StoreError {
+pub(super) fn unmarked(error: io::Error) -> StoreError {
     StoreError { operation: StoreOperation::Open, cause: error.to_string() }
 }

@@ -5,4 +5,5 @@ pub mod error;
 pub mod library;
 pub mod log_check;
 pub mod loss;
+pub mod migration;
 pub mod offline;

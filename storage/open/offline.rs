@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::store::{Batch, Family, StoreError};
 
-use super::directory;
 use super::library::Library;
+use super::{directory, migration};
 use crate::OpenError;
 use crate::commit::journal::Journal;
 use crate::engine::Engine;
@@ -21,7 +21,7 @@ const RESOURCES: Resources =
 pub struct OfflineStore(Arc<Engine>);
 
 impl OfflineStore {
-    /// Opens an existing store. Refuses a store that is open, or that has lost synced writes.
+    /// Opens and migrates an existing store. Refuses a store that is open, or that has lost synced writes.
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         Library::in_use().check()?;
         if !directory::holds_store(path) {
@@ -30,7 +30,9 @@ impl OfflineStore {
         }
         directory::check(path)?;
         let engine = Engine::open(path, RESOURCES, &[], directory::take(path)?, false)?;
-        Ok(Self(Arc::new(engine)))
+        let store = Self(Arc::new(engine));
+        migration::run(&store.0).map_err(|source| OpenError::Failed { path: path.to_owned(), source })?;
+        Ok(store)
     }
 
     pub fn metadata(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {

@@ -1,12 +1,11 @@
-//! The compression of the last level, before and after the activation of cluster version 3.
+//! The compression of the last level.
 
 use std::fs;
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 
 use bytes::Bytes;
-use cartwheel::store::{Batch, Durability, Family, ReplicaStore, StorePart};
-use cartwheel_storage::VERSION_MARK;
+use cartwheel::store::{Batch, Durability, Family, StorePart};
 use rand::RngExt;
 use tempfile::TempDir;
 
@@ -24,9 +23,8 @@ fn table_bytes(path: &Path) -> u64 {
 }
 
 /// Compacts the records of a closed store, and returns the size of its tables.
-fn compacted(path: &Path, prepare: impl Fn(&dyn ReplicaStore)) -> u64 {
+fn compacted(path: &Path) -> u64 {
     let (rocks, (sender, ended)) = (Rocks::at(path), sync_channel(1));
-    prepare(rocks.store());
     rocks.store().compact(StorePart::Partitions(0..=u16::MAX), Box::new(move |outcome| sender.send(outcome).unwrap()));
     ended.recv().unwrap().unwrap();
     drop(rocks);
@@ -34,17 +32,13 @@ fn compacted(path: &Path, prepare: impl Fn(&dyn ReplicaStore)) -> u64 {
 }
 
 #[test]
-fn a_compaction_uses_zstd_only_once_it_is_enabled_and_a_later_opening_reads_it() {
+fn a_compaction_uses_zstd_and_a_later_opening_reads_it() {
     let (directory, values) = (TempDir::new().unwrap(), Vec::from_iter((0..4000).map(|_| digits())));
     let mut batch = Batch::new();
     (0..).zip(&values).for_each(|(number, value)| batch.put(Family::Objects, key(number), value.clone()));
     Shard::attach(&Rocks::at(directory.path()), 0, 1).commit(batch, Durability::Synced);
-    assert!(compacted(directory.path(), |_| {}) > 1_600_000);
-    assert!(compacted(directory.path(), |store| store.enable_zstd()) < 1_200_000);
-    assert!(compacted(directory.path(), |_| {}) > 1_600_000);
-    // A compaction may begin before the node has enabled zstd again.
-    fs::write(directory.path().join(format!("{VERSION_MARK}3")), "").unwrap();
-    assert!(compacted(directory.path(), |_| {}) < 1_200_000);
+    // LZ4 leaves over 1 600 000 bytes.
+    assert!(compacted(directory.path()) < 1_200_000);
     let rocks = Rocks::at(directory.path());
     assert_eq!(Shard::attach(&rocks, 0, 1).read(Family::Objects, &key(3999)), values.last().cloned());
 }

@@ -126,10 +126,11 @@ fn a_store_of_a_later_format_is_refused_by_its_number() {
 
 #[test]
 fn a_directory_of_an_older_or_a_later_format_stays_untouched() {
-    [1, 99].into_iter().for_each(assert_untouched);
+    assert_untouched(1, "format 1, of release 0.1");
+    assert_untouched(99, &format!("format 99, but this version reads only format {STORE_FORMAT}"));
 }
 
-fn assert_untouched(format: u32) {
+fn assert_untouched(format: u32, cause: &str) {
     let directory = TempDir::new().unwrap();
     drop(open(directory.path(), |_| {}).unwrap());
     let named = |format| directory.path().join(format!("cartwheel.format-{format}"));
@@ -140,8 +141,7 @@ fn assert_untouched(format: u32) {
     };
     let before = files();
     let refused = open(directory.path(), |_| {}).err().unwrap().to_string();
-    let numbers = format!("format {format}, but this version reads only format {STORE_FORMAT}");
-    assert!(refused.contains(&numbers), "{refused}");
+    assert!(refused.contains(cause), "{refused}");
     assert!(files() == before);
 }
 

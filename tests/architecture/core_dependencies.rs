@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 19] = [
+const ALLOWED: [(&str, &str); 20] = [
     ("cartwheel-wire", "the types that clients share"),
     ("bytes", "values travel from frame to store as slices of one buffer"),
     ("bytesize", "parses sizes, a pure function"),
@@ -16,7 +16,8 @@ const ALLOWED: [(&str, &str); 19] = [
     ("humantime", "parses durations, a pure function"),
     ("rmp", "records are MessagePack, written field by field"),
     ("rmp-serde", "message bodies are MessagePack, to and from bytes in memory"),
-    ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
+    ("rmpv", "the migration edits stored layouts as MessagePack trees, in memory"),
+("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
     ("serde", "messages and configuration derive their encoding"),
     ("serde_bytes", "byte strings in MessagePack without seven times the cost"),
     ("serde_ignored", "names the fields that a decoder would skip, a pure function"),

@@ -1,11 +1,8 @@
 """`target/python/bin/python tests/compatibility/freeze.py VERSION` writes the fixtures of a release to VERSION.tar.xz.
 
 It runs the program in CARTWHEEL. The fixtures of a published release never change.
-`freeze.py VERSION --from OLD` takes the data directories of OLD.tar.xz through the program and the activation of its
-cluster version instead, and writes only those, to OLD-via-VERSION.tar.xz.
 """
 
-import re
 import shutil
 import sys
 import tarfile
@@ -24,7 +21,7 @@ import contents_v2
 import contents_v3
 import table
 from cluster import ThreeNodes
-from node import DIRECTORIES, GOLDEN, HERE, ORIGINAL_ID, PASSWORD, PROGRAM, RELEASES, Node, activate, extract, until
+from node import DIRECTORIES, GOLDEN, HERE, ORIGINAL_ID, PASSWORD, PROGRAM, Node, until
 
 PARTS = [
     *DIRECTORIES,
@@ -81,23 +78,6 @@ def leave_a_hint(cluster):
         cluster.until_hints("hints")
 
 
-def upgrade_node(node, version):
-    with node.serving():
-        activate(node, version)
-        node.kill(1)
-
-
-def upgrade_and_keep_the_hint(cluster, version):
-    """The activation needs node 3, which must not get its hint meanwhile."""
-    with cluster.serving(1), cluster.serving(2):
-        until(cluster, 1, "jobs pause hints")
-        until(cluster, 1, "jobs", lambda output: len(re.findall("hints +paused", output)) == 2)
-        with cluster.serving(3):
-            activate(cluster, version)
-        until(cluster, 1, "jobs resume hints")
-        cluster.until_hints("hints")
-
-
 def portable(member):
     """Leaves out the ballast, the info logs, the configuration files, and the owner and time of each file."""
     if Path(member.name).name.startswith(("LOG", "cartwheel.ballast", "node-")):
@@ -115,17 +95,10 @@ def write(name, folder, parts):
 
 parser = ArgumentParser(description=__doc__)
 parser.add_argument("release", metavar="VERSION")
-parser.add_argument("--from", dest="old", metavar="OLD", choices=RELEASES)
 options = parser.parse_args()
 version = Build("current", PROGRAM).cluster_version()
 with tempfile.TemporaryDirectory() as temporary:
     folder = Path(temporary)
-    if options.old:
-        extract(options.old, folder)
-        upgrade_node(Node(folder, ORIGINAL_ID, RELEASES[options.old]), version)
-        upgrade_and_keep_the_hint(ThreeNodes(folder / "cluster", RELEASES[options.old]), version)
-        write(f"{options.old}-via-{options.release}", folder, DIRECTORIES)
-    else:
-        fill(Node(folder, ORIGINAL_ID, version))
-        leave_a_hint(ThreeNodes(folder / "cluster", version))
-        write(options.release, folder, PARTS)
+    fill(Node(folder, ORIGINAL_ID, version))
+    leave_a_hint(ThreeNodes(folder / "cluster", version))
+    write(options.release, folder, PARTS)

@@ -16,8 +16,8 @@ from wire import Connection
 HERE = Path(__file__).resolve().parent
 GOLDEN = HERE.parent / "golden"
 PROGRAM = Path(os.environ.get("CARTWHEEL", HERE.parents[1] / "target/debug/cartwheel")).resolve()
-# The cluster version of each release.
-RELEASES = {"1.0": 1, "1.1": 2, "1.2": 3}
+# The founding version of each archive. The first form of 1.0 is that of commit 3e9c6617.
+RELEASES = {"1.0-first-form": 1, "1.0": 1, "1.0-via-1.1": 1, "1.1": 2, "1.2": 3}
 # The parts of an archive that are data directories.
 DIRECTORIES = ["data", "cluster"]
 PATIENCE = 120

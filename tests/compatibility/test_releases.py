@@ -7,18 +7,32 @@ import shutil
 import pytest
 from cartwheel_client import Forbidden, StaleCursor
 from driver.cluster import Build
-from driver.processes import snapshot
+from driver.processes import require
 
 import contents
 import contents_v2
 import contents_v3
 import table
 from cluster import ThreeNodes
-from node import DIRECTORIES, GOLDEN, ORIGINAL_ID, OTHER_ID, PASSWORD, PROGRAM, RELEASES, Node, activate, extract, until
+from node import (
+    DIRECTORIES,
+    GOLDEN,
+    ORIGINAL_ID,
+    OTHER_ID,
+    PASSWORD,
+    PATIENCE,
+    PROGRAM,
+    RELEASES,
+    Node,
+    activate,
+    extract,
+    until,
+)
 
 # The oldest cluster version in which this program is a node.
-OLDEST = 2
-ADVICE = "run release 1.1 on all nodes, then `cartwheel cluster upgrade`"
+OLDEST = 3
+FIRST_FORM = "1.0-first-form"
+WITH_VALUES = ["carts", "files", "bookings"]
 
 
 @pytest.fixture(params=RELEASES)
@@ -34,12 +48,12 @@ def version(release_name):
 
 @pytest.fixture
 def release(release_name, tmp_path):
-    """A directory with the fixtures of a release. The data directories of 1.0 have passed through 1.1."""
-    extract(release_name, tmp_path)
-    if release_name == "1.0":
+    """A directory with the fixtures of a release. One archive has only the data directories of 1.0, after 1.1."""
+    if release_name == "1.0-via-1.1":
+        extract("1.0", tmp_path)
         for part in DIRECTORIES:
             shutil.rmtree(tmp_path / part)
-        extract("1.0-via-1.1", tmp_path)
+    extract(release_name, tmp_path)
     return tmp_path
 
 
@@ -98,20 +112,10 @@ def check_restored(node, release, version):
     check_transactions(node)
 
 
-def test_the_data_directories_of_cluster_version_1_are_refused_and_stay_untouched(tmp_path):
-    extract("1.0", tmp_path)
-    for cluster in (Node(tmp_path, ORIGINAL_ID, 1), ThreeNodes(tmp_path / "cluster", 1)):
-        for node in cluster.founders:
-            before = snapshot(cluster.data(node))
-            code, output = cluster.start_in_vain(node)
-            assert code == 2, f"systemd would start it again: {output}"
-            assert "cluster version 1 is active, and this program needs version 2" in output and ADVICE in output
-            assert snapshot(cluster.data(node)) == before
-
-
-def test_a_data_directory_of_cluster_version_1_can_be_salvaged(tmp_path):
-    extract("1.0", tmp_path / "old")
-    extract("1.0-via-1.1", tmp_path)
+@pytest.mark.parametrize("name", [FIRST_FORM, "1.0"])
+def test_a_data_directory_of_cluster_version_1_can_be_salvaged(tmp_path, name):
+    extract(name, tmp_path / "old")
+    extract(name, tmp_path)
     node = Node(tmp_path, ORIGINAL_ID, 1)
     with node.serving():
         # The cluster lacks no value, so the report is empty.
@@ -119,7 +123,7 @@ def test_a_data_directory_of_cluster_version_1_can_be_salvaged(tmp_path):
 
 
 @pytest.mark.parametrize("settings", [(), ("cluster.founding_version=1",)], ids=["default", "explicit"])
-def test_a_new_cluster_with_an_old_configuration_begins_at_version_2_and_activates_the_newest(
+def test_a_new_cluster_with_an_old_configuration_begins_at_the_oldest_version_and_activates_the_newest(
     tmp_path, newest, settings
 ):
     cluster = ThreeNodes(tmp_path, 1)
@@ -152,6 +156,22 @@ def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release,
         check_transactions(node)
 
 
+def test_the_sizes_of_the_buckets_are_those_of_a_restored_copy(release, version, empty_node):
+    """The first form has no sizes, neither in its records nor in its slices."""
+
+    def sizes(node):
+        buckets = node.ask("bucket", "list")
+        return {
+            bucket["name"]: (bucket["keys"], bucket["bytes"]) for bucket in buckets if bucket["name"] in WITH_VALUES
+        }
+
+    empty_node.command("restore ../backup --timeout 60s")
+    node = Node(release, ORIGINAL_ID, version)
+    with node.serving():
+        require("both have the same sizes", lambda: sizes(node) == sizes(empty_node), PATIENCE)
+        assert sizes(node)["files"] == (3, len("a1c3b/large") + len(contents.LARGE))
+
+
 def test_an_old_data_directory_keeps_its_contents_through_the_activation(release, version, newest):
     node = Node(release, ORIGINAL_ID, version)
     with node.serving():
@@ -165,7 +185,7 @@ def test_an_old_data_directory_keeps_its_contents_through_the_activation(release
             check_script_and_table(node, release, is_restored=False)
 
 
-def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release, version):
+def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release, release_name, version):
     node = Node(release, ORIGINAL_ID, version)
     with node.serving(), node.client() as client:
         watch = client.bucket("carts").watch(cursor=(release / "cursor").read_bytes(), heartbeat=0)
@@ -173,7 +193,9 @@ def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release, ve
             assert [event.key for event in next(watch).events] == [b"siblings"]
         except StaleCursor as refusal:
             # A node checks the age last, after the seal, the format and the feed.
-            assert "s old, and the feed's retention is" in str(refusal)
+            # The cursors of the first form lack the proof that the cluster was not rolled back.
+            is_unproven = release_name == "1.0-first-form"
+            assert ("read all again" if is_unproven else "s old, and the feed's retention is") in str(refusal)
 
 
 def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(release, version):
@@ -238,6 +260,7 @@ def sections(folder):
     }
 
 
+@pytest.mark.parametrize("release_name", ["1.0", "1.1", "1.2"])
 def test_the_golden_bytes_are_unchanged(release):
     frozen = sections(release / "golden")
     assert frozen

@@ -13,8 +13,9 @@ use crate::version::Generation;
 /// long as rolling upgrades need the old version.
 pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 
-/// The cluster versions in which this build can be a node. Clients may still speak protocol version 1.
-pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: 2, ..PROTOCOL_VERSIONS };
+/// The cluster versions in which this build can be a node: its own, and that of the last release for a rolling upgrade.
+/// The data directory of an older cluster is migrated. Clients may still speak protocol version 1.
+pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: PROTOCOL_VERSIONS.max - 1, ..PROTOCOL_VERSIONS };
 
 /// The cluster version of release 1.2, with zstd, the key log, the index of tombstones and erasure.
 pub const VERSION_OF_1_2: u16 = 3;

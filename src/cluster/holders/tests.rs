@@ -93,7 +93,7 @@ fn a_cancellation_leaves_the_new_fallbacks_as_former_holders() {
 #[test]
 fn a_cluster_of_release_1_0_bounds_its_fallbacks_at_the_next_commit() {
     let old = founded(16, 1);
-    assert!(!old.layout().is_large() && old.active_version() == 2);
+    assert!(!old.layout().is_large() && old.active_version() == crate::message::hello::CLUSTER_VERSIONS.min);
     let bounded = changed(&old, &list(16, 1, None), Phase::Stable);
     assert!(bounded.layout().is_large() && awaits_lists_of(&old, &bounded, &list(16, 1, None)));
 }

@@ -26,11 +26,11 @@ impl Epoch {
     /// The first epoch of a cluster with the `cluster.founding_version` `version`, which may be older than any node's.
     pub fn founded(members: Vec<LayoutMember>, partition_bits: u8, version: u16) -> Self {
         let mut epoch = Self::first(members, partition_bits);
-        // An empty node of a cluster that was founded by release 1.0 must compute the owners that its peers have.
-        if version < epoch.metadata.version {
+        // An empty node of a cluster that was founded at version 1 must compute the owners that its peers have.
+        if version == 1 {
             return epoch;
         }
-        epoch.metadata.version = version;
+        epoch.metadata.version = epoch.metadata.version.max(version);
         epoch.fallbacks = epoch.fallbacks_beside(N_DEFAULT.into());
         if epoch.is_large() {
             epoch.owners = epoch.owners.iter().map(|owners| owners[..N_DEFAULT.into()].to_vec()).collect();

@@ -62,8 +62,7 @@ fn the_table_writer_and_background_reads_yield_and_foreground_reads_do_not() {
     let key = |hash| StoredKey::new(SLICE, KeyHash(hash), BucketId(0), b"key");
     let records = (0..5).map(|hash| (key(hash), Bytes::from(vec![0; STEP_BYTES])));
     let table = Table { records: records.collect(), file: None };
-    let file =
-        StagedFile::write(engine.path(), &table, 0, engine.last_level_compression(), &mut TableCompression::default());
+    let file = StagedFile::write(engine.path(), &table, 0, &mut TableCompression::default());
     assert_eq!(STEPS.take(), 5);
 
     let objects = engine.handle(Family::Objects, StoreOperation::Write);

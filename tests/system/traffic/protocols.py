@@ -50,7 +50,8 @@ class Port:
         self.unstarted = ConnectionRefusedError if may_crash else ConnectionError
 
     def ask(self, *request: Any) -> Any:
-        for node in random.sample(self.addresses, len(self.addresses)):
+        # After a restart of all nodes, the first pass finds only closed connections.
+        for node in 2 * random.sample(self.addresses, len(self.addresses)):
             try:
                 connection = self.connections.pop(node, None) or self.connect(*node)
                 reply = self.exchange(connection, *request)
