@@ -232,7 +232,10 @@ impl Follow {
 fn is_lasting(error: &BackupError) -> bool {
     match error {
         BackupError::Request(error) => error.kind() == ErrorKind::NotAllowed,
-        BackupError::Encrypted { .. } | BackupError::OtherCluster { .. } | BackupError::OtherFormat { .. } => true,
+        BackupError::Encrypted { .. }
+        | BackupError::OtherCluster { .. }
+        | BackupError::OtherFormat { .. }
+        | BackupError::OfRelease01 { .. } => true,
         _ => false,
     }
 }

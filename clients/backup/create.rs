@@ -9,7 +9,6 @@ use std::time::Duration;
 use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport, SliceLeaves};
-use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::NodeId;
 use cartwheel::table_buckets::TABLES_BUCKET;
 use futures::future::join_all;
@@ -116,13 +115,12 @@ async fn first_checkpoint(
     }
     let (backups, host) = (repository.backups().await?, &*repository.host);
     let base = base(repository, &backups, &nodes.cluster, &options.selection).await?;
-    let format = if nodes.version >= VERSION_OF_1_2 { Format::Compressed } else { Format::Plain };
-    skipped.retain(|id| format == Format::Compressed && metadata.buckets.iter().all(|bucket| bucket.id != *id));
+    skipped.retain(|id| metadata.buckets.iter().all(|bucket| bucket.id != *id));
     let newest = backups.first().map_or("", |newest| &newest.id);
     let number =
         number_of(newest).checked_add(1).ok_or_else(|| BackupError::LastNumber { backup: newest.to_owned() })?;
     let mut manifest = Manifest {
-        format,
+        format: Format::Compressed,
         skipped,
         id: new_id(number, host.now(), host.random()),
         cluster: nodes.cluster.clone(),
@@ -176,7 +174,7 @@ async fn follow_deletions(
     manifest.users = users;
     for bucket in std::mem::take(&mut manifest.buckets) {
         let name = &bucket.name;
-        if manifest.format == Format::Compressed && current.iter().all(|own| own.id != bucket.id) {
+        if current.iter().all(|own| own.id != bucket.id) {
             manifest.skipped.insert(bucket.id);
         }
         // The current policies of all buckets fit together: no two have the same Redis database.
@@ -249,17 +247,9 @@ fn inherit(manifest: &mut Manifest, mut base: Manifest) {
         return;
     }
     base.buckets.retain(|old| !buckets.contains(&old.id));
-    match manifest.format {
-        // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
-        Format::Plain => {
-            base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.keyspace() != slice.keyspace))
-        }
-        Format::Compressed => {
-            manifest.skipped.extend(base.bucket_ids().into_iter().chain(base.skipped));
-            for slice in &mut base.slices {
-                slice.segments.retain(|segment| buckets.iter().any(|bucket| segment.may_have(*bucket)));
-            }
-        }
+    manifest.skipped.extend(base.bucket_ids().into_iter().chain(base.skipped));
+    for slice in &mut base.slices {
+        slice.segments.retain(|segment| buckets.iter().any(|bucket| segment.may_have(*bucket)));
     }
     manifest.slices = base.slices;
 }
@@ -279,7 +269,6 @@ async fn read_slices(
         repository,
         meter: Meter::start(&*repository.host, "backup", slices.len(), rate),
         backup: manifest.id.clone(),
-        format: manifest.format,
         buckets: manifest.bucket_ids(),
         skipped: manifest.skipped.clone(),
         files,

@@ -34,6 +34,10 @@ pub enum BackupError {
         "the backup {backup} has the format {found}, and this version reads {supported}: use the version that wrote it"
     )]
     OtherFormat { backup: String, found: String, supported: &'static str },
+    #[error(
+        "the backup {backup} is of release 0.1: restore it with that release, save each bucket with its `cartwheel export BUCKET BUCKET.jsonl`, and load the files with this `cartwheel import`"
+    )]
+    OfRelease01 { backup: String },
     #[error("{location} is encrypted: give its key with --key-file")]
     Encrypted { location: String },
     #[error("{backup} is an unfinished backup: run `cartwheel backup create` again to finish it")]

@@ -1,10 +1,12 @@
 //! The manifest of a backup: a line with the format and a checksum, and a line of JSON.
 
 use cartwheel::bucket::{Bucket, is_of_nodes};
+use cartwheel::cluster::number_first_database;
 use cartwheel::key::BucketId;
 use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::client::ExportedUser;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use time::OffsetDateTime;
 use xxhash_rust::xxh3::xxh3_128;
@@ -17,10 +19,10 @@ const NAMED_MAX: usize = 20;
 /// The format of a manifest, and of the segments that its backup writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Format {
-    /// Format 2, for a cluster that may return to release 1.1.
+    /// Format 2, which is only read.
     #[default]
     Plain,
-    /// Format 3, from cluster version 3 on: segments are compressed and divided by bucket, and may be deltas.
+    /// Format 3: segments are compressed and divided by bucket, and may be deltas.
     Compressed,
 }
 
@@ -228,6 +230,24 @@ impl Manifest {
             .then(|| format.to_owned())
     }
 
+    /// Decodes both forms of format 2. The first has no selection, and may have the conflict rule `refuse`.
+    fn of_format_2(body: &str) -> serde_json::Result<Self> {
+        let mut fields: Map<String, Value> = serde_json::from_str(body)?;
+        if fields.contains_key("selection") {
+            return serde_json::from_str(body);
+        }
+        fields.insert("selection".to_owned(), Value::Array(Vec::new()));
+        for bucket in fields.get_mut("buckets").and_then(Value::as_array_mut).into_iter().flatten() {
+            // That rule kept siblings too, with strict quorums.
+            if bucket["conflict"] == "refuse" {
+                (bucket["conflict"], bucket["strict"]) = ("siblings".into(), true.into());
+            }
+        }
+        let mut manifest: Self = serde_json::from_str(&serde_json::to_string(&fields)?)?;
+        number_first_database(&mut manifest.buckets);
+        Ok(manifest)
+    }
+
     /// Decodes a manifest, or says how it is damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
@@ -237,7 +257,11 @@ impl Manifest {
         if stored != checksum(body.as_bytes()) {
             return Err("wrong checksum".to_owned());
         }
-        let manifest: Self = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        let manifest = match format {
+            Format::Plain => Self::of_format_2(body),
+            Format::Compressed => serde_json::from_str(body),
+        };
+        let manifest = manifest.map_err(|error| error.to_string())?;
         if manifest.format != format {
             return Err("its two lines have different formats".to_owned());
         }

@@ -35,8 +35,6 @@ pub struct Target<'a> {
 
 pub struct Nodes {
     pub cluster: String,
-    /// The active cluster version.
-    pub version: u16,
     pub ring: RingDescription,
     /// The nodes that have data, reply, and are not rebuilding.
     pub up: BTreeMap<NodeId, Client>,
@@ -72,7 +70,7 @@ impl Nodes {
             }
         }
         down.retain(|node, _| !up.contains_key(node));
-        Ok(Self { cluster: client.cluster_id().to_string(), version: members.version, ring, up, down })
+        Ok(Self { cluster: client.cluster_id().to_string(), ring, up, down })
     }
 
     pub fn partition_bits(&self) -> u8 {
@@ -95,9 +93,7 @@ impl Nodes {
     /// The request for a slice's Merkle leaves. Other requests copy its fields to identify the slice.
     pub fn leaves(&self, slice: SliceId) -> SliceLeaves {
         let (_, n) = self.ring.preference_lists(slice.keyspace);
-        // A node of version 1 would refuse the field.
-        let keyspace = if self.ring.keyspaces.is_empty() { None } else { Some(slice.keyspace) };
-        SliceLeaves { partition: slice.partition.0, n, keyspace }
+        SliceLeaves { partition: slice.partition.0, n, keyspace: Some(slice.keyspace) }
     }
 
     /// The owners of a slice that are up, in order of preference.

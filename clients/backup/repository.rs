@@ -24,6 +24,7 @@ use crate::leaves::Leaves;
 use crate::manifest::{Format, Manifest, checksum, number_of};
 use crate::slice_index::{Contents, SEGMENT_LEN, Segment};
 
+
 /// The first bytes of a file encrypted with age.
 const ENCRYPTED: &[u8] = b"age-encryption.org/";
 
@@ -54,12 +55,20 @@ impl Repository {
 
     /// All backups, the newest first.
     pub async fn backups(&self) -> Result<Vec<Listed>, BackupError> {
-        let mut backups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        let (mut backups, mut of_release_0_1) = (BTreeMap::<_, Vec<String>>::new(), None);
         for file in self.list("manifests").await?.into_keys() {
             let name = file.strip_prefix("manifests/").and_then(|name| name.split_once('.'));
             if let Some((id, _)) = name.filter(|(id, ending)| is_plain_name(id) && is_of_manifest(ending)) {
                 backups.entry((number_of(id), id.to_owned())).or_default().push(file.clone());
             }
+            // Only the ids of release 0.1 have a dot, as in `20270108T181707.742Z-cea6`.
+            let id = file.strip_prefix("manifests/").and_then(|name| name.strip_suffix(".manifest"));
+            if let Some(id) = id.filter(|id| id.get(15..16) == Some(".") && id.get(19..21) == Some("Z-")) {
+                of_release_0_1 = Some(id.to_owned());
+            }
+        }
+        if let Some(backup) = of_release_0_1.filter(|_| backups.is_empty()) {
+            return Err(BackupError::OfRelease01 { backup });
         }
         Ok(backups.into_iter().rev().map(|((_, id), files)| Listed { id, files }).collect())
     }
@@ -97,7 +106,7 @@ impl Repository {
             return Err(BackupError::OtherFormat { backup: id.clone(), found, supported: Format::Compressed.name() });
         }
         let mut manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
-        // A program before 1.2 takes these for ordinary buckets, and does not know the field that marks a deleted one.
+        // A backup that release 1.1 has taken of a later cluster has these as ordinary buckets.
         manifest.buckets.retain(|bucket| !bucket.holds_history() && !bucket.name.starts_with(DELETED_PREFIX));
         if manifest.id != *id {
             return Err(self.damaged(file, format!("it belongs to the backup {}", manifest.id)));
@@ -204,18 +213,17 @@ impl Repository {
         Ok(packed.into())
     }
 
-    /// Writes the packed records of these leaves as a segment of the backup `id`; compressed if it has `contents`.
+    /// Writes the packed records of these leaves as a compressed segment of the backup `id`.
     pub(crate) async fn write_segment(
         &self,
         id: &str,
         SliceId { partition, keyspace }: SliceId,
         current: Leaves,
-        (mut records, contents): (Bytes, Option<Contents>),
+        (records, contents): (Bytes, Contents),
     ) -> Result<Segment, BackupError> {
-        if contents.is_some() {
-            let frame = zstd::bulk::compress(&records, ZSTD_LEVEL);
-            records = frame.map_err(|cause| self.failed("compress", "segments", cause))?.into();
-        }
+        let frame = zstd::bulk::compress(&records, ZSTD_LEVEL);
+        drop(records);
+        let records = Bytes::from(frame.map_err(|cause| self.failed("compress", "segments", cause))?);
         let checksum = checksum(&records);
         let file = format!("segments/{id}/{}-{keyspace}-{checksum}.segment", partition.0);
         let written = self.written.borrow().get(&file).copied();
@@ -224,7 +232,7 @@ impl Repository {
             None => self.write(&file, records).await?,
         };
         self.written.borrow_mut().insert(file.clone(), bytes);
-        Ok(Segment { file, bytes, checksum, leaves: current.count(), current, contents })
+        Ok(Segment { file, bytes, checksum, leaves: current.count(), current, contents: Some(contents) })
     }
 
     pub(crate) async fn remove(&self, file: &str) -> Result<(), BackupError> {

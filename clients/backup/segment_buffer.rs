@@ -69,10 +69,6 @@ impl SegmentBuffer {
         })
     }
 
-    pub fn take_all(&mut self) -> Option<NewSegment> {
-        self.take(|_, _, _| true)
-    }
-
     /// Takes the largest bucket, and each next one while `joins(segment, length of the largest, length of the next)`.
     fn take(&mut self, joins: impl Fn(&NewSegment, u64, u64) -> bool) -> Option<NewSegment> {
         let mut sizes = Vec::from_iter(self.buckets.iter().map(|(bucket, own)| (own.len, *bucket)));

@@ -31,7 +31,6 @@ const GAP_LEN: u64 = 64 * 1024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceIndex {
     pub partition: u16,
-    /// Version 1 knows a keyspace only by its n.
     #[serde(rename = "n")]
     pub keyspace: Keyspace,
     /// The sums of the records that the backup has read, tombstones included: the short sums in format 2, and the sums of

@@ -18,7 +18,6 @@ use cartwheel_client::Client;
 
 use crate::host::Files;
 use crate::leaves::Leaves;
-use crate::manifest::Format;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
 use crate::segment_buffer::{NewSegment, SegmentBuffer};
@@ -33,7 +32,6 @@ pub struct SliceReader<'a> {
     pub repository: &'a Repository,
     pub meter: Meter<'a>,
     pub backup: String,
-    pub format: Format,
     /// The buckets of the manifest. A bucket that is created during the backup is left to the next backup.
     pub buckets: BTreeSet<BucketId>,
     /// The buckets that count in the sums, but get no segments.
@@ -118,7 +116,7 @@ impl SliceReader<'_> {
                 let unchanged = keys.values().fold(*sum, |sum, replaced| sum.wrapping_sub(*replaced));
                 *sum = unchanged.wrapping_add(read.of_short_fingerprints());
             } else if stale.contains(leaf) {
-                *sum = if self.format == Format::Plain { read.short() } else { read.of_short_fingerprints() };
+                *sum = read.of_short_fingerprints();
             }
         }
         Ok(reading)
@@ -126,9 +124,6 @@ impl SliceReader<'_> {
 
     /// An owner's sums of all leaves, in the form that the manifest has.
     async fn sums(&self, client: &Client, slice: SliceId) -> Result<Vec<Option<u64>>, ReadError> {
-        if self.format == Format::Plain {
-            return Ok(client.ask(&self.nodes.leaves(slice)).await.map_err(of_owner)?.sums);
-        }
         let (partition, keyspace) = (slice.partition.0, slice.keyspace);
         let read = KeyLogRead { partition, keyspace, leaves: (0..LEAVES).collect(), before: None, blocks: 0 };
         Ok(client.ask(&read).await.map_err(of_owner)?.sums)
@@ -137,9 +132,6 @@ impl SliceReader<'_> {
     /// The changed keys of those of the `leaves` for which the owner's key log reaches back to the base of the backup.
     async fn changed_keys(&self, client: &Client, base: &SliceIndex, leaves: Leaves) -> Result<ChangedKeys, ReadError> {
         let mut keys = ChangedKeys::new();
-        if self.format == Format::Plain {
-            return Ok(keys);
-        }
         // A leaf that was empty has only changed keys.
         let is_wanted = |leaf: &u16| leaves.contains(*leaf) && base.sums.0[usize::from(*leaf)] != Sum::EMPTY;
         let mut changes = RecentChanges::new(base.slice(), (0..LEAVES).filter(is_wanted), CHANGES_BYTES_MAX);
@@ -254,9 +246,7 @@ impl SliceReader<'_> {
             _ => return Ok(()),
         };
         while !reading.buffer.has_room(key.as_bytes(), &kept) {
-            let buffer = &mut reading.buffer;
-            let full = if self.format == Format::Plain { buffer.take_all() } else { buffer.take_largest() };
-            self.write(full, reading).await?;
+            self.write(reading.buffer.take_largest(), reading).await?;
         }
         // The records of a small bucket stay until the end of the slice, and must not keep their pages in memory.
         reading.buffer.add((key.bucket(), leaf), Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(&kept));
@@ -265,14 +255,10 @@ impl SliceReader<'_> {
 
     /// Writes all collected records.
     async fn flush(&self, reading: &mut Reading) -> Result<(), ReadError> {
-        loop {
-            let buffer = &mut reading.buffer;
-            let next = if self.format == Format::Plain { buffer.take_all() } else { buffer.take_similar() };
-            if next.is_none() {
-                return Ok(());
-            }
-            self.write(next, reading).await?;
+        while let Some(next) = reading.buffer.take_similar() {
+            self.write(Some(next), reading).await?;
         }
+        Ok(())
     }
 
     async fn write(&self, segment: Option<NewSegment>, reading: &mut Reading) -> Result<(), ReadError> {
@@ -282,7 +268,6 @@ impl SliceReader<'_> {
         let (packed, count) = (Page::pack(&records), records.len() as u64);
         drop(records);
         let contents = Contents { len: packed.len() as u64, records: count, buckets, coverage: reading.coverage };
-        let contents = (self.format == Format::Compressed).then_some(contents);
         let written = self.repository.write_segment(&self.backup, reading.index.slice(), leaves, (packed, contents));
         let segment = written.await.map_err(ReadError::Repository)?;
         reading.totals += Totals { records: count, bytes: segment.bytes, ..Totals::default() };

@@ -74,9 +74,19 @@ impl<'a> SliceRecords<'a> {
 
     /// The records of a segment that are in its current leaves, and in the buckets of the manifest.
     async fn of_current_leaves(&self, segment: &Segment) -> Result<SegmentRecords, BackupError> {
-        let (packed, bits) = (self.repository.read_segment(segment).await?, self.manifest.partition_bits);
+        let (mut packed, bits) = (self.repository.read_segment(segment).await?, self.manifest.partition_bits);
         let records = Page::unpack(&packed, self.index.slice(), bits);
         let mut records = records.map_err(|cause| self.repository.damaged(&segment.file, cause))?;
+        let mut has_first_form = false;
+        for (_, record) in &mut records {
+            if let Some(converted) = Record::of_first_form(record) {
+                (*record, has_first_form) = (converted, true);
+            }
+        }
+        if has_first_form {
+            let entries = records.iter().map(|(key, record)| (key.as_bytes().clone(), record.clone()));
+            packed = Page::pack(&Vec::from_iter(entries));
+        }
         let (unpacked, buckets) = (records.len(), self.manifest.bucket_ids());
         records
             .retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)) && buckets.contains(&key.bucket()));
