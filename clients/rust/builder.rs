@@ -134,7 +134,7 @@ impl ClientBuilder {
     /// reads, watches and writes that wait there are hedged. Hedges and these pings add at most 4 % to the requests,
     /// after a burst of 100. An avoided node and one other node are pinged at most once a second besides.
     ///
-    /// A hedged write is a retry with the same request id, and needs cluster version 2. Batches of writes and writes over
+    /// A hedged write is a retry with the same request id. Batches of writes and writes over
     /// 64 KiB are never hedged; increments and conditional writes only in a linearizable bucket. A hedge needs a
     /// connection to a second endpoint and a [retry](Self::retries) left, and does not leave the [zone](Self::zone).
     pub fn hedging(mut self, hedging: bool) -> Self {
@@ -221,7 +221,6 @@ impl ClientBuilder {
             retries: self.retries,
             hedging: self.hedging,
             linearizable: Arc::default(),
-            progress_refused_at: Arc::default(),
             counters: Arc::default(),
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),

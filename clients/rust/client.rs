@@ -10,11 +10,11 @@ use cartwheel_wire::message::Message;
 use cartwheel_wire::message::client::ClusterUpgrade;
 use cartwheel_wire::message::client::{AcceptDataLoss, Erase, Erasure};
 use cartwheel_wire::message::client::{
-    BucketChange, BucketCreate, BucketEdit, BucketSize, BucketSizes, BucketUpdate, Cluster, ClusterDescription,
-    Counters, CountersDescription, Hints, HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit,
-    LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription, RepairNow,
-    RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange, UserDescription,
-    UserEdit, UserList,
+    BucketChange, BucketCreate, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate, Cluster,
+    ClusterDescription, Counters, CountersDescription, Hints, HintsDescription, Jobs, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription,
+    RepairNow, RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange,
+    UserDescription, UserEdit, UserList,
 };
 use cartwheel_wire::node::{ClusterId, NodeId};
 use cartwheel_wire::version::RequestId;
@@ -76,7 +76,7 @@ impl Client {
 
     /// Lists all buckets.
     pub async fn buckets(&self) -> Result<Vec<BucketPolicy>, Error> {
-        let buckets = self.0.exchange().buckets(self.0.time(None)).await?.into_iter();
+        let buckets = self.0.exchange().ask(&BucketList::ALL, self.0.time(None)).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::failpoints::{self, PlantedBug};
-use cartwheel_wire::message::client::{BucketDescription, BucketList, RequestError};
+use cartwheel_wire::message::client::RequestError;
 use cartwheel_wire::message::frame::{Flags, Frame};
 use cartwheel_wire::message::{Kind, Message, decode, encode_as};
 use tokio::task::JoinSet;
@@ -95,16 +95,6 @@ impl Exchange {
         let asked = self.ask_with_route(message, &[], false, time);
         let (reply, _) = asked.await?;
         Ok(reply)
-    }
-
-    /// Lists all buckets. A node before 1.2 refuses the field that asks for buckets of maps, and has no such bucket.
-    pub(crate) async fn buckets(&self, time: TimeLimit) -> Result<Vec<BucketDescription>, Error> {
-        match self.ask(&BucketList::ALL, time).await {
-            Err(error) if matches!(error.refusal(), Some(RequestError::Malformed { .. })) => {
-                self.ask(&BucketList { with_maps: false }, time).await
-            }
-            listed => listed,
-        }
     }
 
     /// Like [`ask`](Self::ask), but also returns the history of attempts. Set `repeated` if the caller may have sent

@@ -4,7 +4,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use cartwheel_wire::message::client::{RequestError, Ring, RingDescription};
+use cartwheel_wire::message::client::{BucketList, RequestError, Ring, RingDescription};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
@@ -81,7 +81,7 @@ async fn resolve_again(current: &Current) {
 async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let time = || TimeLimit::start(exchange.settings.timeout);
     let ring = exchange.ask(&Ring {}, time()).await?;
-    let buckets = exchange.buckets(time()).await?;
+    let buckets = exchange.ask(&BucketList::ALL, time()).await?;
     let endpoints = with_members(&exchange.settings.resolved.concat(), &ring);
     let buckets = buckets.into_iter().map(|description| description.bucket);
     let directory = Directory::new(&ring, buckets, &endpoints, exchange.settings.zone.as_deref());

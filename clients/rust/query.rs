@@ -1,24 +1,19 @@
 //! Query: the items of one partition key.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::key::split_key;
 use cartwheel_wire::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
-use cartwheel_wire::message::client::{Queried, Query as QueryMessage, RequestError};
+use cartwheel_wire::message::client::{Queried, Query as QueryMessage};
 use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
-use tokio::time::Instant;
 
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::object::Object;
 use crate::options::range_options;
 use crate::shared::Target;
-
-/// After a refusal, queries don't ask for progress for this time. A rolling upgrade may have ended by then.
-const PROGRESS_BACKOFF: Duration = Duration::from_secs(60);
 
 /// A paged read of one partition key, in the byte order of the sort keys. A sort key must meet prefix, start and end
 /// together.
@@ -103,19 +98,8 @@ impl Query {
     async fn send(&self, message: &mut QueryMessage) -> Result<Queried, Error> {
         let (exchange, time) = (self.target.exchange(), self.target.time(self.timeout));
         let owners = exchange.owners(&message.bucket, &message.partition_key);
-        let refused_at = || exchange.settings.progress_refused_at.lock().unwrap_or_else(PoisonError::into_inner);
-        loop {
-            let backs_off = refused_at().is_some_and(|refusal| refusal.elapsed() < PROGRESS_BACKOFF);
-            message.accepts_progress = (!backs_off).then_some(true);
-            match exchange.ask_with_route(&*message, owners, false, time).await {
-                Err(Error::Refused { refusal: RequestError::Malformed { .. }, .. })
-                    if message.accepts_progress.is_some() =>
-                {
-                    *refused_at() = Some(Instant::now());
-                }
-                reply => return Ok(reply?.0),
-            }
-        }
+        message.accepts_progress = Some(true);
+        Ok(exchange.ask_with_route(&*message, owners, false, time).await?.0)
     }
 
     /// Streams the items of all pages, each read when the stream is polled. An error ends the stream; the key of the last

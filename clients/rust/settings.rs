@@ -9,7 +9,7 @@ use cartwheel_wire::version::RequestId;
 use futures::future::join_all;
 use rand::rngs::{StdRng, SysRng};
 use rand::{Rng, SeedableRng};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::connect::Connect;
 use crate::connection::Handshake;
@@ -35,8 +35,6 @@ pub(crate) struct Settings {
     pub(crate) retries: u32,
     pub(crate) hedging: bool,
     pub(crate) linearizable: Arc<LinearizableBuckets>,
-    /// When a node of release 1.1 last refused a query that accepts progress.
-    pub(crate) progress_refused_at: Arc<Mutex<Option<Instant>>>,
     pub(crate) counters: Arc<SentCounters>,
     pub(crate) handshake: Arc<Handshake>,
     pub(crate) connect: Arc<dyn Connect>,

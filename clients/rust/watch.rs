@@ -47,7 +47,7 @@ pub struct Changes {
     pub cursor: Bytes,
     /// Whether the watch has no backlog.
     pub is_caught_up: bool,
-    /// Whether the watch has yet to read keys that existed at its start. A node before 1.2 always says false.
+    /// Whether the watch has yet to read keys that existed at its start.
     pub has_unread_keys: bool,
 }
 

@@ -12,7 +12,6 @@ from cartwheel_client._core.hedge_policy import Class, Policy, Verdict
 from cartwheel_client._core.messages import GET, PING, WATCH
 
 WELL, SICK = reply({"is_sick": False}), reply({"is_sick": True})
-VERSION_1 = refuse("FixRequest", "UnknownKind", PING)
 
 
 class Nodes:
@@ -90,9 +89,8 @@ def test_a_watch_leaves_a_sick_node(nodes: Nodes) -> None:
     assert nodes.client.request_counts().hedges == 1
 
 
-@pytest.mark.parametrize("case", ["increment", "conditional", "large", "version 1"])
+@pytest.mark.parametrize("case", ["increment", "conditional", "large"])
 def test_an_unsafe_write_is_not_hedged(nodes: Nodes, case: str) -> None:
-    nodes.pong = VERSION_1 if case == "version 1" else WELL
     nodes.strike(ignore, release_after=0.2)
     if case == "increment":
         nodes.bucket.counter("k").add(1)

@@ -108,14 +108,6 @@ def test_a_bucket_of_maps_is_created_and_listed(cartwheel_cluster: LocalCluster)
             client.create_bucket("py-maps-too", type="set")
 
 
-def test_a_node_that_knows_no_maps_still_lists_its_buckets(fake: Fake, connect: Connect) -> None:
-    exists = refuse("Conflict", "BucketExists", "b")
-    node = fake(exists, refuse("FixRequest", "Malformed", 33, "unknown field"), reply([]))
-    with pytest.raises(BucketExists):
-        connect(node.endpoint).create_bucket("b")
-    assert [request.body for request in node.requests[1:]] == [{"with_maps": True}, {}]
-
-
 def test_a_name_with_both_types_shows_both(fake: Fake, connect: Connect) -> None:
     node = fake(fields(("value", "a", b"x"), ("counter", "a", b"-2"), ("counter", "b", b"1")))
     got = connect(node.endpoint).bucket("b", TEXT).map("k").get()

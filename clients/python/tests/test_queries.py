@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from fake_node import FakeNode, refuse, reply
+from fake_node import FakeNode, reply
 from support import PATIENCE, PATIENT, Connect
 
 import cartwheel_client as cw
@@ -102,21 +102,3 @@ def test_a_query_follows_its_progress_to_an_item(
     node = fake(reply([[], b"far", True]), reply([[[b"p/k", [[[b"v", None]], b"read"]]], b""]))
     assert len(connect(node.endpoint).bucket("b").query_page("p", limit=1).items) == 1
     assert [request.body[-3:] for request in node.requests] == [[b"", 1, True], [b"far", 1, True]]
-
-
-def test_a_node_of_release_1_1_gets_queries_without_progress(
-    connect: Connect, fake: Callable[..., FakeNode]
-) -> None:
-    node = fake(refuse("FixRequest", "Malformed", messages.QUERY, "too long"), reply([[], b""]))
-    bucket = connect(node.endpoint).bucket("b")
-    assert [bucket.query_page("p", limit=7).items for _ in range(2)] == [[], []]
-    assert [request.body[-1] for request in node.requests] == [True, 7, 7]
-
-
-def test_a_policy_names_partitioning_only_if_it_is_on(
-    connect: Connect, fake: Callable[..., FakeNode]
-) -> None:
-    node = fake(reply({}))
-    for partitioned in (False, True):
-        connect(node.endpoint).create_bucket("b", partitioned=partitioned)
-    assert [request.body["bucket"].get("partitioned") for request in node.requests] == [None, True]

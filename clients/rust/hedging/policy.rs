@@ -48,7 +48,7 @@ pub(crate) enum Class {
 pub(super) enum Verdict {
     Well,
     Sick,
-    /// An error reply, as before cluster version 2: the node runs.
+    /// An error reply: the node runs.
     Unknown,
     Lost,
 }
@@ -59,8 +59,6 @@ pub(super) struct Policy {
     /// Indexed by [`Class`].
     latencies: [Percentile; 4],
     tokens: u32,
-    /// Whether any ping has got a verdict, which shows that cluster version 2 is active.
-    has_verdicts: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -85,12 +83,7 @@ enum PingState {
 
 impl Policy {
     pub(super) fn new(endpoints: usize) -> Self {
-        Self {
-            endpoints: vec![Endpoint::default(); endpoints],
-            latencies: Default::default(),
-            tokens: TOKENS_MAX,
-            has_verdicts: false,
-        }
+        Self { endpoints: vec![Endpoint::default(); endpoints], latencies: Default::default(), tokens: TOKENS_MAX }
     }
 
     pub(super) fn is_avoided(&self, endpoint: usize) -> bool {
@@ -142,8 +135,7 @@ impl Policy {
 
     /// Whether a request that waits at this endpoint may be hedged now. Pays for the hedge.
     pub(super) fn take_hedge(&mut self, endpoint: usize, class: Class, age: Duration) -> bool {
-        // Before cluster version 2, `RetryTooLate` does not show that the hedge has had no effect.
-        if class == Class::Write && (age < STALL || !self.has_verdicts) {
+        if class == Class::Write && age < STALL {
             return false;
         }
         if self.is_avoided(endpoint) {
@@ -187,7 +179,6 @@ impl Policy {
         if std::mem::take(&mut own.ping) == PingState::Overdue {
             return;
         }
-        self.has_verdicts |= matches!(verdict, Verdict::Well | Verdict::Sick);
         match verdict {
             Verdict::Lost => own.hold_down(now),
             Verdict::Sick => own.probe_at = Some(now.after(SICK_HOLD_DOWN)),

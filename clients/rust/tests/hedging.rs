@@ -33,7 +33,6 @@ struct Script {
     fault: Option<Fault>,
     /// The reply to the next retry.
     refusal: Option<RequestError>,
-    is_version_1: bool,
     version: Option<u64>,
     /// All requests but pings, with their endpoints.
     received: Vec<(String, Frame)>,
@@ -103,11 +102,10 @@ impl Nodes {
     /// The context of a write tells a first attempt from a retry.
     async fn answer(&self, session: &mut Session<DuplexStream>, request: &Frame, is_sick: bool) {
         let is_retry = request.flags == Flags::REPEATED;
-        let (is_version_1, version) = self.with(|script| (script.is_version_1, script.version));
+        let version = self.with(|script| script.version);
         let refusal = if is_retry { self.with(|script| script.refusal.take()) } else { None };
         match (request.kind, refusal) {
             (_, Some(refusal)) => session.refuse(request, &refusal).await,
-            (Ping::KIND, _) if is_version_1 => session.refuse(request, &RequestError::UnknownKind { kind: 26 }).await,
             (Ping::KIND, _) => session.answer(request, &Pong { is_sick }).await,
             (Get::KIND, _) => session.answer(request, &found("value")).await,
             _ => {
@@ -151,11 +149,9 @@ async fn a_node_is_avoided_until_a_ping_finds_it_well() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_is_not_hedged_at_a_well_node_or_before_version_2_or_if_it_is_large() {
-    for (fault, is_version_1, len) in
-        [(Fault::Waiting, false, 1), (Fault::Frozen, true, 1), (Fault::Sick, false, 70_000)]
-    {
-        let (nodes, client) = Nodes::start(Script { is_version_1, ..Script::default() }).await;
+async fn a_write_is_not_hedged_at_a_well_node_or_if_it_is_large() {
+    for (fault, len) in [(Fault::Waiting, 1), (Fault::Sick, 70_000)] {
+        let (nodes, client) = Nodes::start(Script::default()).await;
         nodes.strike(fault);
         client.bucket("b").put("k", vec![0_u8; len]).await.unwrap();
         let counts = client.request_counts();

@@ -43,19 +43,9 @@ def create(exchange: Exchange, name: str, options: Mapping[str, Any]) -> Steps[N
 
 
 def list_all(exchange: Exchange, decode: Callable[[Any], T], deadline: float) -> Steps[T]:
-    """Decodes the reply to `BucketList`, with the buckets of maps."""
-
-    def ask(**fields: bool) -> Steps[T]:
-        request = Request(messages.BUCKET_LIST, lambda: messages.pack(fields), decode)
-        return exchange.ask(request, Attempts(deadline, retries=1))
-
-    try:
-        return (yield from ask(with_maps=True))
-    except Error as error:
-        # A node before release 1.2 refuses the field, and its cluster has no maps.
-        if error.refusal is None or error.refusal.name != "Malformed":
-            raise
-    return (yield from ask())
+    """Decodes the reply to `BucketList`. Without the field, a node of release 1.2 omits maps."""
+    request = Request(messages.BUCKET_LIST, lambda: messages.pack({"with_maps": True}), decode)
+    return exchange.ask(request, Attempts(deadline, retries=1))
 
 
 def _add_differences(
@@ -118,9 +108,6 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
     retention_ms = _retention_ms(given.pop("feed", None), given.pop("feed_retention", None))
     if given.get("keyspace") == "own":
         given["keyspace"] = 0
-    # A node of release 1.0 refuses the field.
-    if not given.get("partitioned"):
-        given.pop("partitioned", None)
     majority = given.get("n", 3) // 2 + 1
     return {
         "id": 0,
@@ -146,7 +133,7 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _history(history: object, given: Mapping[str, Any]) -> dict[str, Any]:
-    """The settings that a history adds; none without a history, which older nodes don't know."""
+    """The settings that a history adds."""
     if history == "off":
         return {}
     if given.get("feed") is False:

@@ -61,8 +61,6 @@ class Exchange:
         self.near: Collection[str] = ()
         self.epoch = 0
         """The layout epoch of the latest reply."""
-        self.accepts_progress_from = 0.0
-        """The time until which queries ask for no progress, since a node of 1.1 has refused it."""
 
     def deadline(self, timeout: Duration | None) -> float:
         left = self.settings.timeout if timeout is None else durations.seconds("timeout", timeout)

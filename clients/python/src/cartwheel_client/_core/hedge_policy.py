@@ -38,7 +38,7 @@ class Verdict(enum.Enum):
     WELL = enum.auto()
     SICK = enum.auto()
     UNKNOWN = enum.auto()
-    """An error reply, as before cluster version 2: the node runs."""
+    """An error reply: the node runs."""
     LOST = enum.auto()
 
 
@@ -73,7 +73,6 @@ class Policy(ForkAware):
         self._endpoints = endpoints
         self._latencies = {class_: _Percentile() for class_ in Class}
         self._tokens = _TOKENS_MAX
-        self._has_verdicts = False
         self._pings: dict[str, _Ping] = {}
         self._pinged: dict[str, float] = {}
         self._probe_at: dict[str, float] = {}
@@ -127,8 +126,7 @@ class Policy(ForkAware):
 
     def take_hedge(self, endpoint: str, class_: Class, age: float) -> bool:
         """Whether a request that waits at this endpoint may be hedged. Pays for the hedge."""
-        # Before cluster version 2, `RetryTooLate` does not show that the hedge has had no effect.
-        if class_ is Class.WRITE and (age < STALL or not self._has_verdicts):
+        if class_ is Class.WRITE and age < STALL:
             return False
         with self._lock:
             if endpoint in self._probe_at:
@@ -151,7 +149,6 @@ class Policy(ForkAware):
             ping = self._pings.pop(endpoint, None)
             if ping is None or ping.is_overdue:
                 return
-            self._has_verdicts |= verdict in (Verdict.WELL, Verdict.SICK)
             if verdict is Verdict.LOST:
                 self._hold_down(endpoint, now)
             elif verdict is Verdict.SICK:

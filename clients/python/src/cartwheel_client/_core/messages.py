@@ -92,7 +92,7 @@ def stored(siblings: Any) -> Stored:
 
 
 def appended(kind: type[T], fields: Any, position: int) -> T | None:
-    """An optional field, which older nodes don't send."""
+    """An optional field."""
     is_missing = len(fields) <= position or fields[position] is None
     return None if is_missing else expect(kind, fields[position])
 

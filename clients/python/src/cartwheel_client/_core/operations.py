@@ -2,7 +2,6 @@
 
 import functools
 import math
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
@@ -255,23 +254,10 @@ class Operations(Generic[T]):
     def query(
         self, partition_key: bytes, fields: Sequence[object], timeout: Duration | None
     ) -> Steps[messages.Queried]:
-        """Requests one page of a query; `fields` follow the partition key."""
-        deadline = self._exchange.deadline(timeout)
-
-        def ask(*appended: bool) -> Steps[messages.Queried]:
-            body = messages.pack((self._name, partition_key, *fields, *appended))
-            request = Request(messages.QUERY, lambda: body, messages.queried)
-            return self._ask(request, partition_key, deadline)
-
-        if time.monotonic() >= self._exchange.accepts_progress_from:
-            try:
-                return (yield from ask(True))
-            except Error as error:
-                if error.refusal is None or error.refusal.name != "Malformed":
-                    raise
-                # A rolling upgrade may have ended in a minute.
-                self._exchange.accepts_progress_from = time.monotonic() + 60
-        return (yield from ask())
+        """Requests one page of a query; `fields` follow the partition key. It accepts progress."""
+        body = messages.pack((self._name, partition_key, *fields, True))
+        request = Request(messages.QUERY, lambda: body, messages.queried)
+        return self._ask(request, partition_key, self._exchange.deadline(timeout))
 
     def watch(self, fields: Sequence[object], wait: float, end: float) -> Steps[messages.Watched]:
         """One long poll. The client's timeout counts from the end of `wait`, up to `end`."""
