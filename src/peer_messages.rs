@@ -20,7 +20,7 @@ use crate::ring::layout::{Epoch, LayoutNews, LayoutState};
 use crate::ring::messages::*;
 
 macro_rules! bind_for_nodes {
-    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* }) => {
+    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $($since:literal)?;)* }) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

@@ -69,22 +69,19 @@ pub struct Bucket {
     /// last-writer-wins bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub redis_database: Option<u8>,
-    /// The keyspace, if its number is not n. In a new bucket, 0 asks for a keyspace that no other bucket has. Needs
-    /// cluster version 2.
+    /// The keyspace, if its number is not n. In a new bucket, 0 asks for a keyspace that no other bucket has.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub keyspace: Option<Keyspace>,
     /// Whether each key is a partition key, `/` and a sort key, and the keys of one partition key are stored together.
-    /// Needs cluster version 2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub partitioned: bool,
     /// The atomicity that an operator has chosen; [`Self::atomicity`] is the one in effect.
     #[serde(default, skip_serializing_if = "is_default")] // Only in maps.
     pub redis_atomicity: RedisAtomicity,
-    /// The schema, if the bucket is a table of the DynamoDB API. Needs cluster version 2.
+    /// The schema, if the bucket is a table of the DynamoDB API.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub table: Option<Arc<TableSchema>>,
-    /// How long the bucket's history keeps a change, in milliseconds; zero for a bucket without a history. Needs cluster
-    /// version 3.
+    /// How long the bucket's history keeps a change, in milliseconds; zero for a bucket without a history.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub history_ms: u64,
     /// Rises when the history is turned on or off, and is odd while it is on. It is 1 only if the bucket has had its
@@ -153,7 +150,7 @@ pub enum ValueType {
     Set,
     /// A signed 64-bit counter.
     Counter,
-    /// At most `siblings_max` named fields, each a last-writer-wins value or a counter. Needs cluster version 3.
+    /// At most `siblings_max` named fields, each a last-writer-wins value or a counter.
     Map,
 }
 

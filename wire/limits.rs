@@ -418,9 +418,6 @@ pub const QUERY_CREDITS: u32 = 1024;
 /// The keys of a transaction or a snapshot read. Each key is blocked until the last is prepared.
 pub const TRANSACTION_KEYS_MAX: usize = 1000;
 
-/// [`TRANSACTION_KEYS_MAX`] until cluster version 3 is active.
-pub const TRANSACTION_KEYS_MAX_OF_1_1: usize = 100;
-
 /// The bytes of the keys and values of a transaction or a snapshot read: twice DynamoDB's limit, and within one frame.
 pub const TRANSACTION_BYTES_MAX: usize = 8 * 1024 * 1024;
 

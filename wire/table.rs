@@ -35,7 +35,7 @@ pub struct TableSchema {
     /// How long an item stays readable after the expiry in its attribute. It outlasts a change of `ttl`.
     #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
     pub ttl_delay_ms: u64,
-    /// The newest stream, which may be disabled. Needs cluster version 3.
+    /// The newest stream, which may be disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub stream: Option<TableStream>,
     /// Whether only the stream needs the table's history, which then ends with the stream. Otherwise a history is the

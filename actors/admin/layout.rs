@@ -225,7 +225,7 @@ impl LayoutAdmin {
         let reports = Reports::of(&gossip, now).within(ring.layout().lineage());
         ClusterDescription {
             view: ring.layout().view(),
-            paused_jobs: ring.job_settings().paused().filter(|kind| kind.is_of_version_1()).collect(),
+            paused_jobs: ring.job_settings().paused().filter(|kind| kind.is_in_lists()).collect(),
             is_index_paused: ring.job_settings().of(JobKind::Index).is_paused,
             is_compaction_paused: ring.job_settings().of(JobKind::Compaction).is_paused,
             erase_before_ms: ring.erase_before().map(|time| time.0),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{CommandId, newer_metadata_may_allow};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::BucketEdit;
@@ -65,9 +65,8 @@ impl MetadataAdmin {
     pub fn routes(self, router: &mut Router) {
         self.route_lost_slices(router);
         let ring = self.layouts.ring.clone();
-        router.route(move |BucketList { with_maps }| {
-            let mut buckets = list(&ring.current());
-            buckets.retain(|own| with_maps || own.bucket.value_type != ValueType::Map);
+        router.route(move |_: BucketList| {
+            let buckets = list(&ring.current());
             async move { Ok(buckets) }
         });
         let own = self.clone();
@@ -226,10 +225,7 @@ impl MetadataAdmin {
         if matches!(change, BucketEdit::Update(update) if update.history_ms.is_some_and(|ms| ms > 0)) {
             self.announce_history(&ring).await?;
         }
-        // A client before 1.2 can't decode a bucket of maps.
-        let mut buckets = list(&ring);
-        buckets.retain(|own| own.bucket.name == name || own.bucket.value_type != ValueType::Map);
-        Ok(buckets)
+        Ok(list(&ring))
     }
 
     /// Stages a change of replication in the layout, and any other change in the member list.

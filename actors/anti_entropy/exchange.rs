@@ -21,7 +21,6 @@ use cartwheel::cluster::Rebalance;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::shard_of;
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::layout::View;
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
@@ -255,9 +254,7 @@ impl Exchanges<'_> {
         let here = read.into_iter().flat_map(|read| read.slices);
         let mut exchange = Exchange::new(there, here.collect(), origins);
         exchange.includes_queued = age.is_none();
-        if self.0.ring().active_version() >= VERSION_OF_1_2 {
-            exchange.use_key_logs(self.0.config.key_log_records_min);
-        }
+        exchange.use_key_logs(self.0.config.key_log_records_min);
         Ok(exchange)
     }
 

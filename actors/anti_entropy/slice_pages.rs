@@ -12,7 +12,6 @@ use cartwheel::message::Message;
 use cartwheel::message::client::{
     KeyLogPage, KeyLogRead, RequestError, SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten,
 };
-use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::NodeId;
 use cartwheel::ring::layout::Placement;
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
@@ -22,6 +21,11 @@ use super::ingestion::Ingestion;
 use super::key_pulls::KeyPulls;
 use crate::background::context::NodeContext;
 use crate::bridge::Router;
+
+/// The slice that a request names. A keyspace whose replication has never changed has the number of its replicas.
+fn named_slice(partition: u16, n: u8, keyspace: Option<Keyspace>) -> SliceId {
+    SliceId { partition: PartitionId(partition), keyspace: keyspace.unwrap_or(Keyspace(n)) }
+}
 
 pub(crate) fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     let own = Arc::clone(node);
@@ -50,7 +54,7 @@ struct SlicePages<'a>(&'a NodeContext);
 
 impl SlicePages<'_> {
     async fn slice_page(self, request: SliceRead, reader: Reader) -> Result<SlicePage, RequestError> {
-        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        let slice = named_slice(request.partition, request.n, request.keyspace);
         self.check_complete(slice)?;
         let (mut entries, through) = if request.keys.is_empty() {
             let read = self.0.reader.read(Page::range(&request, self.0.partition_bits())).await?;
@@ -93,7 +97,6 @@ impl SlicePages<'_> {
 
     /// The records of the first keys, and the last of these keys unless it is the last of all.
     async fn read_keys(self, slice: SliceId, keys: Vec<Bytes>) -> Result<(Entries, Option<Bytes>), RequestError> {
-        self.0.ring().require_version(VERSION_OF_1_2, "the read of a slice by keys")?;
         let (from, until) = StoredKey::range_of(slice);
         if keys.iter().any(|key| *key < from || *key >= until) {
             let cause = format!("a key is outside partition {} of the keyspace {}", slice.partition.0, slice.keyspace);
@@ -114,7 +117,7 @@ impl SlicePages<'_> {
     }
 
     async fn slice_sums(self, request: SliceLeaves) -> Result<SliceSums, RequestError> {
-        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        let slice = named_slice(request.partition, request.n, request.keyspace);
         self.check_complete(slice)?;
         let leaves: Vec<_> = (0..LEAVES).map(|leaf| TreeNode::leaf(slice, leaf)).collect();
         let sums = self.0.shards.read_sums(&leaves).await?;
@@ -127,7 +130,7 @@ impl SlicePages<'_> {
             let cause = "it takes raw records only during a restore".to_owned();
             return Err(RequestError::NotServing { node: self.0.node, cause });
         }
-        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        let slice = named_slice(request.partition, request.n, request.keyspace);
         self.check_owned(slice, Placement::owners)?;
         let disk = self.0.store.upgrade().and_then(|store| store.disk_usage());
         if let Some(disk) = DiskUsage::reaches(disk, DiskPressure::Low) {
@@ -149,17 +152,6 @@ impl SlicePages<'_> {
         Ingestion(self.0).wait_for_compactions().await;
         let stored = Ingestion(self.0).ingest(slice, table).await?;
         Ok(SliceWritten { stored, skipped: all - stored })
-    }
-
-    /// The slice that a request names. A sender of version 1 names it by n, and would miss the buckets that have this n
-    /// in another keyspace.
-    fn slice(self, partition: u16, n: u8, keyspace: Option<Keyspace>) -> Result<SliceId, RequestError> {
-        if keyspace.is_none() && self.0.ring().buckets().any(|bucket| bucket.n == n && bucket.keyspace.is_some()) {
-            let cause =
-                format!("n = {n} does not name a keyspace in this cluster: use a program of version 1.1 or later");
-            return Err(RequestError::NotServing { node: self.0.node, cause });
-        }
-        Ok(SliceId { partition: PartitionId(partition), keyspace: keyspace.unwrap_or(Keyspace(n)) })
     }
 
     /// Checks that this node serves the reads of a slice, and has every write that it has acknowledged.

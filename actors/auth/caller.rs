@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cartwheel::admission::usage::Holder;
 use cartwheel::cluster::auth::Audited;
 use cartwheel::message::client::RequestError;
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::ring::layout::Principal;
 
 use crate::runtime::{Account, ClientMemory, Trace};
@@ -20,6 +21,8 @@ pub struct Caller {
     account: Arc<Account>,
     /// Whether the node itself is the caller, and so may write the buckets of the nodes.
     pub(super) is_node: bool,
+    /// The protocol version of the caller's connection; the newest at the ports of other protocols.
+    pub(crate) version: u16,
     /// The request in progress, for the slow log.
     pub trace: Trace,
 }
@@ -30,7 +33,8 @@ impl Caller {
         if let Principal::User { name, .. } = &principal {
             holders.push(Holder::User(name.clone()));
         }
-        Self { principal, address, account: memory.open(holders), is_node: false, trace: Trace::default() }
+        let version = PROTOCOL_VERSIONS.max;
+        Self { principal, address, account: memory.open(holders), is_node: false, version, trace: Trace::default() }
     }
 
     pub fn principal(&self) -> &Principal {
@@ -49,6 +53,7 @@ impl Caller {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             account: Arc::default(),
             is_node: false,
+            version: PROTOCOL_VERSIONS.max,
             trace: Trace::default(),
         }
     }

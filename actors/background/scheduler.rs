@@ -152,7 +152,7 @@ impl Handler<Call<Jobs>> for SchedulerActor {
     fn handle(&mut self, _: Call<Jobs>, context: &mut Self::Context) -> Self::Result {
         self.dispatch(context);
         let now = self.shards.clock.now();
-        let kinds = JobKind::ALL.into_iter().filter(|kind| kind.is_of_version_1());
+        let kinds = JobKind::ALL.into_iter().filter(|kind| kind.is_in_lists());
         let erased_before = self.rebuild.compaction().and_then(|state| state.erased_before);
         Ok(JobsDescription {
             node: self.shards.node,

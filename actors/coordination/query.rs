@@ -27,7 +27,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuerySource {
     Records,
-    /// See [`QueryPage::of_local_index`]. The query fails with `NotOrdered` until a quorum has stored the index.
+    /// See [`QueryPage::of_local_index`]. The query fails while a quorum of the owners rebuilds its local indexes.
     LocalIndex,
 }
 
@@ -105,7 +105,7 @@ impl Queries {
         let ring = buckets.ring_of(&query.bucket).await?;
         let mut page = QueryPage::begin(&ring, query, self.dead_run_min)?;
         if source == QuerySource::LocalIndex {
-            page = page.of_local_index(&ring)?;
+            page = page.of_local_index();
         }
         shards.meter.count_query(page.bucket(), &partition_key);
         envelope.trace.name(&page.bucket().name, Some(&partition_key));
@@ -130,7 +130,7 @@ impl Queries {
             ring.read().check_not_deleted(page.bucket())?;
             page.add_round(found?);
             loop {
-                if let Some(request) = page.take_confirmed(&ring.read()) {
+                if let Some(request) = page.take_confirmed() {
                     self.tell_owners(&round, &request);
                 }
                 let keys = page.gets();
@@ -227,7 +227,7 @@ impl Queries {
             return Err(not_serving("its store may be an old copy, and no seed has replied"));
         }
         if query.reads_a_local_index() && !rebuild.compaction().is_some_and(|state| state.has_local_entries) {
-            return Err(RequestError::NotOrdered { name: bucket.name.clone() });
+            return Err(not_serving("its job `compaction` has not yet rebuilt the local indexes"));
         }
         let (before, snapshot) = (Arc::clone(&query), ring.clone());
         // A range in memory is read at once: each further hop between threads costs as much as ten items.
@@ -254,7 +254,6 @@ fn note_reply(round: &mut QueryRound, owner: NodeId, reply: Result<ReplicaQuerie
     match reply {
         Ok(reply) => round.answered(owner, reply),
         Err(CallError::Unreachable { .. } | CallError::TimedOut { .. }) => round.disconnected(owner),
-        Err(CallError::Refused(RequestError::NotOrdered { .. })) => round.lacks_index(owner),
         Err(_) => round.refused(owner),
     }
 }

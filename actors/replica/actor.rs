@@ -18,7 +18,6 @@ use cartwheel::feed::LogWriter;
 use cartwheel::gossip::failure::BacklogAge;
 use cartwheel::hints::HintQuota;
 use cartwheel::key::shard_of;
-use cartwheel::message::hello::VERSION_OF_1_2;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, BulkStep, Command, Effect, LocalIndexes, Replica};
 use cartwheel::ring::Ring;
@@ -204,14 +203,11 @@ impl ReplicaActor {
         }
         self.parts.gc_watermark.update(self.machine.gc_watermark_mut());
         let ring = self.parts.ring.read();
-        if ring.active_version() >= VERSION_OF_1_2 {
-            self.machine.enable_version_3(self.parts.key_log_records_min);
-            self.machine.update_erasure(ring.erase_before());
-            let indexes = self.machine.local_indexes();
-            if !Arc::ptr_eq(&indexes.tables, ring.locally_indexed()) {
-                *indexes =
-                    LocalIndexes { tables: Arc::clone(ring.locally_indexed()), rules: self.parts.table_rules.clone() };
-            }
+        self.machine.update_erasure(ring.erase_before());
+        let indexes = self.machine.local_indexes();
+        if !Arc::ptr_eq(&indexes.tables, ring.locally_indexed()) {
+            *indexes =
+                LocalIndexes { tables: Arc::clone(ring.locally_indexed()), rules: self.parts.table_rules.clone() };
         }
         let writer = self.machine.log_writer();
         if !Arc::ptr_eq(&writer.buckets, ring.feeds()) {
@@ -225,11 +221,12 @@ impl ReplicaActor {
     /// Handles a completion during the replica's startup.
     fn open(&mut self, completion: Completion) {
         let trees = self.startup.as_mut().and_then(|startup| startup.complete(completion));
-        let Some(trees) = trees else {
+        let Some(mut trees) = trees else {
             return self.load_leaves();
         };
         match self.clocks() {
             Ok((clocks, promises)) => {
+                trees.log_keys_from(Some(self.parts.key_log_records_min));
                 self.machine.open(trees, clocks);
                 self.machine.open_promises(promises);
                 self.machine.open_log(LogWriter::new(self.parts.log.clone(), self.parts.shard), &mut self.effects);

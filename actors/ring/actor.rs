@@ -36,7 +36,6 @@ use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 /// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
 
-
 type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 pub struct RingActor {

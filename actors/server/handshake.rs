@@ -143,7 +143,7 @@ async fn shake_hands(
     };
     let refusal = |error| reply_frame(Hello::KIND, first.call, Err(error));
     // Authenticate first: the other checks tell the sender of the cluster's id and settings.
-    let caller = match authenticate(services, &first, address, security).await {
+    let mut caller = match authenticate(services, &first, address, security).await {
         Ok(caller) => caller,
         Err(error) => return Handshake::Refused(reader, refusal(error)),
     };
@@ -151,6 +151,7 @@ async fn shake_hands(
         Ok(checked) => checked,
         Err(error) => return Handshake::Refused(reader, refusal(error)),
     };
+    caller.version = version;
     let welcome = |peer| {
         let welcome = encode_as(Hello::KIND, &welcome(services, peer, version));
         reply_frame(Hello::KIND, first.call, Ok(welcome))

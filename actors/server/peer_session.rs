@@ -276,7 +276,8 @@ impl PeerSession {
                         ) =>
                 {
                     let is_in_doubt = request.as_accept().is_some();
-                    let error = if is_in_doubt { ReplicaError::bucket_closed() } else { ReplicaError::UnknownBucket };
+                    let closed = ReplicaError::bucket_closed_in(ring.active_version());
+                    let error = if is_in_doubt { closed } else { ReplicaError::UnknownBucket };
                     failed.push((operation, error));
                 }
                 Ok(target) => {

@@ -13,6 +13,7 @@ use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX, 
 use cartwheel::message::client::{AskExtension, GetSnapshot, HistoryRead, Transact};
 use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
+use cartwheel::message::hello::{BACKUP_VERSIONS, PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::message::{Kind, Message, decode_exact, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::layout::Authority;
@@ -119,6 +120,7 @@ impl Services {
         remaining_ms: u32,
         is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
+        check_backup_version(kind, caller.version)?;
         let bucket = bucket_of(kind, &body)?;
         let authorized = self.authorize(caller, kind, bucket.as_deref());
         let command = audited(kind, &body);
@@ -254,6 +256,15 @@ fn kind_for(role: Role) -> Kind {
         Role::Admin => UserList::KIND,
     }
 }
+/// Refuses the metadata to a program that knows too few settings of buckets: its backup would lack the others.
+fn check_backup_version(kind: Kind, version: u16) -> Result<(), RequestError> {
+    if kind == MetadataExport::KIND && version < BACKUP_VERSIONS.min {
+        let offered = VersionRange { max: version, ..PROTOCOL_VERSIONS };
+        return Err(RequestError::UnsupportedVersion { offered, supported: BACKUP_VERSIONS });
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -25,8 +25,8 @@ use crate::connection;
 use crate::error::failure::Failure;
 use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
-    Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles,
-    divide_open_files, load, restart, start_logs, version_mark,
+    Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files,
+    load, restart, start_logs, version_mark,
 };
 use crate::output::{self, Format};
 

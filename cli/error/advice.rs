@@ -78,11 +78,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A consistency level (r, w) is at most the bucket's replication factor (n), and w at most a majority in a \
              linearizable bucket: see `cartwheel bucket list`."
         }
-        RequestError::BadBucket { cause } if cause.starts_with("the nodes") => "Leave that bucket to the nodes.",
-        RequestError::BadBucket { cause } if cause.contains("deletion protection") => {
-            "`aws dynamodb update-table --no-deletion-protection-enabled` does so."
-        }
-        RequestError::BadBucket { .. } => "`cartwheel bucket create --help` lists the valid values.",
+        RequestError::BadBucket { .. } => "`cartwheel bucket --help` describes the commands and settings of buckets.",
         RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
         RequestError::RateLimited { .. } => {
             "Send fewer requests, or run `cartwheel bucket update NAME --rate-limit NUMBER`."

@@ -133,7 +133,8 @@ impl Failure {
             }
             // The wrong program is installed, so systemd must not start it again.
             Self::Serve(
-                ServeError::Start(StartError::Version(_)) | ServeError::Store(OpenError::UnknownFormat { .. } | OpenError::OfRelease01 { .. }),
+                ServeError::Start(StartError::Version(_))
+                | ServeError::Store(OpenError::UnknownFormat { .. } | OpenError::OfRelease01 { .. }),
             ) => FailureKind::Usage,
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,

@@ -30,7 +30,6 @@ pub enum Asking {
     Patiently,
 }
 
-
 /// The reply of a seed, which is not saved yet.
 pub struct FirstContact {
     seed: String,

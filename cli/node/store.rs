@@ -28,7 +28,6 @@ const LOCK_POLL: Duration = Duration::from_millis(50);
 /// Interval between attempts to open a store on a full disk.
 const SPACE_POLL: Duration = Duration::from_secs(1);
 
-
 pub enum NodeStore {
     Rocks(Arc<RocksStore>),
     /// In memory, lost when the process ends.

@@ -31,7 +31,8 @@ pub async fn check_peers(config: &Config, tls: Option<&Tls>) -> Result<(), Start
     }
     let peers = config.cluster.members.iter().filter(|member| member.id != config.node.id);
     let addresses = peers.map(|member| member.client.as_str()).chain(listed(&config.node.seed));
-    let replies = join_all(addresses.map(|address| tokio::time::timeout(PEER_TIMEOUT, version_at(address, config, tls))));
+    let replies =
+        join_all(addresses.map(|address| tokio::time::timeout(PEER_TIMEOUT, version_at(address, config, tls))));
     // An empty node of the last release reports an old version until it has reached a peer.
     match replies.await.into_iter().flatten().flatten().max() {
         Some(active) if active < CLUSTER_VERSIONS.min => Err(UnsupportedCluster::TooOld { active }.into()),

@@ -1,14 +1,13 @@
 //! Queries and Scans of a table or an index. A read goes on until its page is full or its range ends. Only a query
 //! may also end for its time.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::SORT_KEY_SEPARATOR;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel::message::client::{ErrorKind, QueriedItem, Query, RequestError, Scan};
+use cartwheel::message::client::{QueriedItem, Query, RequestError, Scan};
 use cartwheel::table::Index;
 use cartwheel_actors::QuerySource;
 use cartwheel_dynamodb_api::{Range, Read, Wants};
@@ -20,9 +19,6 @@ use crate::index_page::IndexPage;
 use crate::keys::{KeyRange, entry_key, entry_partition, item_key, item_partition, parse_entry, sort_part};
 use crate::last_key;
 use crate::session::{self, Session};
-
-/// The most stored bytes of one partition key that a query reads and sorts, while its local index is not stored yet.
-const COLLECTION_LEN_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a read waits for the removal of the stale entries that it has met.
 const REMOVAL_TIME: Duration = Duration::from_millis(100);
@@ -114,12 +110,7 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
                 if index.is_global {
                     return self.query_global(index, partition, range, is_reversed).await;
                 }
-                match self.query_local(index, partition, range.clone(), is_reversed).await {
-                    Err(RequestError::NotOrdered { .. }) => {
-                        self.sort_partition(index, partition, range, is_reversed).await.map(|()| None)
-                    }
-                    outcome => outcome,
-                }
+                self.query_local(index, partition, range, is_reversed).await
             }
         }
     }
@@ -264,47 +255,6 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
                 break;
             }
         }
-    }
-
-    /// The query of a local index that the owners have not stored yet, after an upgrade from 1.1.
-    async fn sort_partition(
-        &mut self,
-        index: &Index,
-        partition: &Value,
-        range: KeyRange,
-        reverse: bool,
-    ) -> Result<(), RequestError> {
-        let mut pages =
-            Pages::new(&self.bucket.name, item_partition(partition), KeyRange::default(), false, LIST_LIMIT_MAX);
-        let mut sorted = BTreeMap::new();
-        let mut collection_len = 0;
-        while let Some(page) = pages.next(&self.session).await? {
-            for QueriedItem { key, mut got } in page {
-                let Some(stored) = got.values.pop() else {
-                    continue;
-                };
-                collection_len += key.len() + stored.value.len();
-                if let Some(entry) =
-                    entry_key(index, &key, &outline_of(&self.read.table.schema, &stored.value)?.attributes)
-                    && range.contains(sort_part(&entry))
-                {
-                    self.session.held.add(entry.len() + stored.value.len());
-                    sorted.insert(entry, stored.value);
-                }
-            }
-            if collection_len > COLLECTION_LEN_MAX {
-                let message = format!(
-                    "the items of this partition key have over {COLLECTION_LEN_MAX} bytes, which is the limit for a query of a local secondary index until the upgrade to 1.2 is activated, and the job `compaction` has stored the index"
-                );
-                return Err(RequestError::Other { kind: ErrorKind::FixRequest, message });
-            }
-        }
-        while let Some((_, value)) = if reverse { sorted.pop_last() } else { sorted.pop_first() } {
-            if (self.take)(&value) == Wants::NoMore {
-                break;
-            }
-        }
-        Ok(())
     }
 
     async fn scan(&mut self, segment: u32, segments: u32) -> Result<(), RequestError> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryRule};
 use cartwheel::limits::TRANSACTION_BYTES_MAX;
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::client::{BucketKey, GetSnapshot, PlannedUpdate, RequestError, Transact, TransactItem};
 use cartwheel::message::{Access, Message};
 use cartwheel::time::Moment;
@@ -45,7 +46,7 @@ impl Database<'_> {
                 used: Vec::new(),
                 connection,
             };
-            let (bucket, keys_max) = (self.bucket.name.clone(), self.shared.transaction_keys_max());
+            let (bucket, keys_max) = (self.bucket.name.clone(), TRANSACTION_KEYS_MAX);
             self.clone().lead(GroupCommit::new(bucket, keys_max, self.environment(), leader, origin, member)).await;
             let turn = match timeout_at(self.deadline, &mut told).await {
                 Ok(turn) => turn,

@@ -6,7 +6,6 @@ use std::sync::{Arc, MutexGuard};
 
 use cartwheel::bucket::SCRIPTS_BUCKET;
 use cartwheel::config::RedisSection;
-use cartwheel::coordination::transaction::Plan;
 use cartwheel_actors::Gateway;
 use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{Clock, Locked};
@@ -53,10 +52,6 @@ pub struct DatabaseSize {
 }
 
 impl Shared {
-    pub fn transaction_keys_max(&self) -> usize {
-        Plan::keys_max(&self.gateway.ring())
-    }
-
     /// The scripts that this node has seen since the last `SCRIPT FLUSH` at any node.
     pub fn scripts(&self) -> MutexGuard<'_, ScriptCache> {
         let bucket = self.gateway.ring().bucket(SCRIPTS_BUCKET).ok().map(|bucket| bucket.id);

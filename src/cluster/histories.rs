@@ -3,7 +3,6 @@
 use crate::bucket::Bucket;
 use crate::limits::HISTORIES_MAX;
 use crate::message::client::{BucketEdit, RequestError};
-use crate::message::hello::VERSION_OF_1_2;
 use crate::ring::Ring;
 use crate::time::WallTime;
 
@@ -25,7 +24,6 @@ impl Ring {
         if !after.has_history() || before.is_some_and(|before| before.has_history() && before.id == after.id) {
             return Ok(());
         }
-        self.require_version(VERSION_OF_1_2, "a history")?;
         if self.buckets().filter(|bucket| bucket.has_history()).count() >= HISTORIES_MAX {
             let cause = format!(
                 "limit of {HISTORIES_MAX} buckets with a history reached, deleted and truncated ones included: `cartwheel bucket list` names these, and `cartwheel bucket delete` purges them"

@@ -7,14 +7,12 @@ use std::collections::BTreeSet;
 
 use super::histories::check_edit_for_history;
 use super::tables::{check_edit_for_tables, with_next_schema};
-use crate::bucket::{Bucket, ValueType};
+use crate::bucket::Bucket;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX};
-use crate::message::client::JobKind;
 use crate::message::client::{BucketChange, BucketEdit, JobsChange, RequestError};
-use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::ring::layout::{Epoch, FeedState, Metadata};
@@ -108,7 +106,6 @@ impl Ring {
         bucket = bucket.with_first_history();
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
-        self.check_version_for(&bucket)?;
         self.check_new_history(None, &bucket)?;
         self.check_room_for_a_bucket()?;
         epoch.metadata.check_room_for_schema(None, &bucket)?;
@@ -123,17 +120,6 @@ impl Ring {
             metadata.buckets.push(bucket);
         });
         Ok(NewBucket::Next(Box::new(next)))
-    }
-
-    /// Refuses a policy that needs a cluster version which is not active.
-    pub(super) fn check_version_for(&self, bucket: &Bucket) -> Result<(), RequestError> {
-        if bucket.value_type == ValueType::Map {
-            self.require_version(VERSION_OF_1_2, "a bucket of maps")?;
-        }
-        if bucket.table.as_ref().is_some_and(|schema| schema.ttl_delay_ms > 0) {
-            self.require_version(VERSION_OF_1_2, "a delay of the time to live")?;
-        }
-        Ok(())
     }
 
     /// Fails if the cluster has `BUCKETS_MAX` buckets. Derived and deleted buckets don't count.
@@ -165,9 +151,6 @@ impl Ring {
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
     pub fn with_jobs(&self, change: JobsChange) -> Result<Option<Epoch>, RequestError> {
-        if change.kind == JobKind::Compaction {
-            self.require_version(VERSION_OF_1_2, "the job `compaction`")?;
-        }
         let (epoch, jobs) = (&self.layout.state().epoch, self.job_settings().changed(change));
         Ok((jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs)))
     }
@@ -268,7 +251,6 @@ impl Ring {
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
             epoch.metadata.check_room_for_schema(Some(bucket), next)?;
             self.check_database(next)?;
-            self.check_version_for(next)?;
             self.check_new_history(Some(bucket), next)?;
             if sets_levels {
                 self.check_overlap(next)?;

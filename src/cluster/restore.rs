@@ -70,7 +70,6 @@ impl Ring {
         let mut ring = self.clone();
         for bucket in &begin.buckets {
             self.check_list_length(bucket)?;
-            self.check_version_for(bucket)?;
             // Every cluster has the bucket `default`, which the original may have updated or truncated. An empty
             // cluster with a linearizable bucket has a bucket of transaction records, too.
             let is_built_in = bucket.name == "default" || bucket.is_derived();

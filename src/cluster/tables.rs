@@ -16,7 +16,9 @@ pub(super) fn check_edit_for_tables(bucket: &Bucket, change: &BucketEdit) -> Res
     let name = &bucket.name;
     let empties = matches!(change, BucketEdit::Truncate | BucketEdit::Delete);
     if empties && bucket.table.as_ref().is_some_and(|schema| schema.is_protected) {
-        return Err(bad(format!("the table {name} has deletion protection: first disable that with UpdateTable")));
+        return Err(bad(format!(
+            "the table {name} has deletion protection: first run `aws dynamodb update-table --no-deletion-protection-enabled`"
+        )));
     }
     if bucket.table.is_none() && matches!(change, BucketEdit::Update(update) if update.ttl_delay_ms.is_some()) {
         return Err(bad(format!("{name} is no DynamoDB table, so its time to live has no delay")));

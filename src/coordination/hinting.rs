@@ -50,6 +50,7 @@ pub(super) fn needs_a_hint(error: &ReplicaError) -> bool {
         | ReplicaError::Corrupt
         | ReplicaError::Rebuilding
         | ReplicaError::UnknownBucket
+        | ReplicaError::BucketClosed
         | ReplicaError::Restarted
         | ReplicaError::Late { .. }
         | ReplicaError::DiskFull(_)

@@ -39,7 +39,7 @@ impl<A: Clone> Command<A> {
                 && promises.recovery_state(slice) == RecoveryState::Recovered
                 && check_stage(ring, node, slice, *stage).is_ok()
             {
-                error = ReplicaError::bucket_closed();
+                error = ReplicaError::bucket_closed_in(ring.active_version());
             }
             return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(error))));
         }

@@ -13,7 +13,7 @@ use crate::store::{Batch, Family, LocalEntry, LocalRemoval, StoredKey};
 use crate::time::WallTime;
 use crate::version::{Record, Value};
 
-/// Empty before cluster version 3.
+/// The tables with local indexes, and the rules that derive their entries.
 #[derive(Debug, Default)]
 pub struct LocalIndexes {
     pub tables: Arc<BTreeMap<BucketId, Arc<Bucket>>>,

@@ -125,12 +125,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.update_hints(now, quota);
     }
 
-    /// Lets the replica write the key logs and the index of tombstones, which need cluster version 3. A slice has a key
-    /// log from `key_log_records_min` records on.
-    pub fn enable_version_3(&mut self, key_log_records_min: u32) {
-        self.pipeline.trees.log_keys_from(Some(key_log_records_min));
-        self.pipeline.indexes_tombstones = true;
-    }
 
     /// The caller updates the tables before each burst of commands.
     pub fn local_indexes(&mut self) -> &mut LocalIndexes {

@@ -54,7 +54,6 @@ pub(super) struct Pipeline<A> {
     pub(super) promises: Promises,
     pub(super) feed: LogWriter,
     pub(super) dead: DeadRanges,
-    pub(super) indexes_tombstones: bool,
     pub(super) local_indexes: LocalIndexes,
     /// The last batch with a raised promise.
     promised_in: Option<Ticket>,
@@ -98,7 +97,6 @@ impl<A: Clone> Pipeline<A> {
             promises: Promises::default(),
             feed: LogWriter::default(),
             dead: DeadRanges::default(),
-            indexes_tombstones: false,
             local_indexes: LocalIndexes::default(),
             promised_in: None,
             open: None,

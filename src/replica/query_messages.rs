@@ -28,7 +28,7 @@ pub struct ReplicaQuery {
     pub limit: u32,
     /// Whether the reply has all records, and not only the tombstones.
     pub wants_values: bool,
-    /// `None` before cluster version 3.
+    /// Without a mode, the reply has the records, and names no dead range.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
     pub mode: Option<QueryMode>,
 }

@@ -169,7 +169,6 @@ pub trait ReplicaStore: Committer {
         staged(table);
     }
 
-
     /// Rewrites files without the values that were replaced or removed, and calls `ended` on any thread. The caller
     /// requests one compaction at a time.
     fn compact(&self, _part: StorePart, ended: Box<dyn FnOnce(Result<(), StoreError>) + Send>) {

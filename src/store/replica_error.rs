@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::DiskUsage;
 use crate::limits::RECORD_LEN_CEILING;
+use crate::message::hello::VERSION_OF_2_0;
 
 /// A replica's error for one get or put. No variant means "not found".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -50,13 +51,20 @@ pub enum ReplicaError {
     Restarted,
     #[error("no reply in time")]
     Silent,
+    /// The refusal of an Accept by an acceptor that has voted in no later round, and votes in the bucket no more
+    /// (CONSENSUS.md, "Writes").
+    #[error("the bucket was truncated or deleted")]
+    BucketClosed,
 }
 
 impl ReplicaError {
-    /// The refusal of an Accept by an acceptor that has voted in no later round, and votes in the bucket no more
-    /// (CONSENSUS.md, "Writes"). Nodes of 1.1.0 could not decode a variant of its own.
-    pub fn bucket_closed() -> Self {
-        Self::StoreFailed("the bucket was truncated or deleted".to_owned())
+    /// [`Self::BucketClosed`] in the form of a cluster version. Nodes of release 1.2 know it only by a text.
+    pub fn bucket_closed_in(version: u16) -> Self {
+        if version < VERSION_OF_2_0 { Self::StoreFailed(Self::BucketClosed.to_string()) } else { Self::BucketClosed }
+    }
+
+    pub fn is_bucket_closed(&self) -> bool {
+        *self == Self::BucketClosed || *self == Self::bucket_closed_in(VERSION_OF_2_0 - 1)
     }
 
     /// Refuses to send a record that exceeds the size limit of links: every send of the record would break the link.

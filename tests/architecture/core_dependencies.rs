@@ -17,7 +17,7 @@ const ALLOWED: [(&str, &str); 20] = [
     ("rmp", "records are MessagePack, written field by field"),
     ("rmp-serde", "message bodies are MessagePack, to and from bytes in memory"),
     ("rmpv", "the migration edits stored layouts as MessagePack trees, in memory"),
-("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
+    ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
     ("serde", "messages and configuration derive their encoding"),
     ("serde_bytes", "byte strings in MessagePack without seven times the cost"),
     ("serde_ignored", "names the fields that a decoder would skip, a pure function"),

@@ -172,10 +172,10 @@ impl Cluster {
         (started.await.unwrap(), said)
     }
 
-    /// Why a node that speaks no version after 2 does not start on the store of the first node.
+    /// Why a node that speaks no version after 3 does not start on the store of the first node.
     pub async fn refusal_of_stored_layout(&self) -> StartError {
         let (config, store) = (config(0, &self.network.ports, ""), Arc::clone(&self.stores[0]));
-        NEWEST_VERSIONS.set(vec![2]);
+        NEWEST_VERSIONS.set(vec![3]);
         let clock = WrongClock(MonotonicClock::new(), 0);
         let started = start_node(config, Arc::clone(&self.network), store, clock, Vec::new(), local(), panicking());
         started.await.err().expect("the node does not start")

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::message::client::{BucketCreate, RequestError};
+use cartwheel::message::client::{BucketCreate, MetadataExport, RequestError};
 use cartwheel::message::hello::{Hello, VersionRange, Welcome};
 use cartwheel::message::{Message, decode, encode_as};
 use cartwheel_client::{BucketPolicy, Client, ClusterDescription};
@@ -10,7 +10,8 @@ use cartwheel_client::{BucketPolicy, Client, ClusterDescription};
 use crate::cluster::{Cluster, with_nodes, with_versions};
 use crate::raw::{Raw, hello};
 
-const OLD: VersionRange = VersionRange { min: 1, max: 2 };
+const OLD: VersionRange = VersionRange { min: 1, max: 3 };
+const OF_RELEASE_1_1: VersionRange = VersionRange { min: 1, max: 2 };
 const OF_RELEASE_1_0: VersionRange = VersionRange { min: 1, max: 1 };
 
 /// A client of a node that has heard the versions of all nodes.
@@ -25,12 +26,12 @@ async fn informed(cluster: &Cluster, at: usize) -> Client {
 
 #[test]
 fn an_upgrade_is_refused_through_any_node_while_one_node_is_old() {
-    with_versions(&[3, 3, 2], async |cluster| {
+    with_versions(&[4, 4, 3], async |cluster| {
         for at in [0, 2] {
             let client = informed(&cluster, at).await;
             let error = client.upgrade_cluster().await.unwrap_err().to_string();
-            assert!(error.contains("node-3 speaks only version 2"), "{error}");
-            assert_eq!(client.cluster().await.unwrap().version, 2);
+            assert!(error.contains("node-3 speaks only version 3"), "{error}");
+            assert_eq!(client.cluster().await.unwrap().version, 3);
             client.bucket("default").replace("key", "value").w(3).await.unwrap();
         }
     });
@@ -38,17 +39,17 @@ fn an_upgrade_is_refused_through_any_node_while_one_node_is_old() {
 
 #[test]
 fn after_an_upgrade_an_old_node_is_refused_and_an_old_client_is_served() {
-    with_versions(&[3, 3, 3], async |cluster| {
+    with_versions(&[4, 4, 4], async |cluster| {
         let client = informed(&cluster, 0).await;
         // The configuration has the founding version 1.
-        assert_eq!(client.cluster().await.unwrap().version, 2);
-        let error = Raw::with_hello_of_member(&cluster, 0, 3, OF_RELEASE_1_0).await.error().await;
-        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 2, "{error}");
+        assert_eq!(client.cluster().await.unwrap().version, 3);
+        let error = Raw::with_hello_of_member(&cluster, 0, 3, OF_RELEASE_1_1).await.error().await;
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3, "{error}");
         for _ in 0..2 {
-            assert_eq!(client.upgrade_cluster().await.unwrap().version, 3);
+            assert_eq!(client.upgrade_cluster().await.unwrap().version, 4);
         }
         let error = Raw::with_hello_of_member(&cluster, 0, 3, OLD).await.error().await;
-        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3, "{error}");
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 4, "{error}");
         let mut old_client = Raw::connect(&cluster.nodes[0].client_address).await;
         old_client
             .ask(Hello::KIND, 1, encode_as(Hello::KIND, &Hello { versions: OF_RELEASE_1_0, ..hello(None) }))
@@ -57,7 +58,20 @@ fn after_an_upgrade_an_old_node_is_refused_and_an_old_client_is_served() {
         assert_eq!(welcome.version, 1);
         old_client.assert_alive().await;
         let error = cluster.refusal_of_stored_layout().await.to_string();
-        assert!(error.starts_with("cluster version 3 is active"), "{error}");
+        assert!(error.starts_with("cluster version 4 is active"), "{error}");
+    });
+}
+
+#[test]
+fn a_program_that_would_back_up_too_few_settings_gets_no_metadata() {
+    with_nodes(1, async |cluster| {
+        let mut raw = Raw::connect(&cluster.nodes[0].client_address).await;
+        raw.ask(Hello::KIND, 1, encode_as(Hello::KIND, &Hello { versions: OF_RELEASE_1_1, ..hello(None) })).await;
+        raw.answer().await.unwrap();
+        raw.ask(MetadataExport::KIND, 2, encode_as(MetadataExport::KIND, &MetadataExport {})).await;
+        let error = raw.error().await;
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3, "{error}");
+        cluster.client(&[0]).await.ask(&MetadataExport {}).await.unwrap();
     });
 }
 

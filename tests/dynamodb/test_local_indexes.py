@@ -1,10 +1,8 @@
-"""Stored local indexes: their backfill after an upgrade, and the erasure of their entries."""
+"""Stored local indexes: large partition keys, and the erasure of their entries."""
 
 import json
 import secrets
 
-import pytest
-from botocore.exceptions import ClientError
 from cartwheel_client.testing import LocalCluster
 
 from sdk import connect, url_of
@@ -39,9 +37,7 @@ def first_ids(client, table, limit):
     return [item["id"]["S"] for item in page["Items"]]
 
 
-def test_after_the_activation_the_index_is_stored_and_serves_a_partition_key_of_any_size(tmp_path):
-    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
-    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
+def test_the_index_serves_a_partition_key_of_any_size(tmp_path):
     with LocalCluster(tmp_path, nodes=1, settings=SETTINGS) as node:
         client = connect(url_of(node))
         create(client, "notes")
@@ -49,18 +45,7 @@ def test_after_the_activation_the_index_is_stored_and_serves_a_partition_key_of_
             if number == 3:
                 assert first_ids(client, "notes", 2) == ["2", "1"]
             put(client, "notes", str(number), str(1000 - number).zfill(4), text="x" * 390_000)
-        with pytest.raises(ClientError, match="until the upgrade"):
-            first_ids(client, "notes", 2)
-
-        node.run("cluster", "upgrade", "--yes")
-
-        def is_served():
-            try:
-                return first_ids(client, "notes", 2) == ["89", "88"]
-            except ClientError:
-                return False
-
-        eventually(is_served)
+        assert first_ids(client, "notes", 2) == ["89", "88"]
         put(client, "notes", "5", "0")
         put(client, "notes", "89", "z")
         assert first_ids(client, "notes", 2) == ["5", "88"]

@@ -5,7 +5,6 @@ import gzip
 import hashlib
 import json
 import re
-import secrets
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -294,15 +293,6 @@ def test_a_longer_delay_saves_the_items_that_are_stored(run, client, table):
     run("bucket", "update", table, "--ttl-delay=1h")
     eventually(lambda: time.time() > expires + 3)
     assert scan(client, table) == [item("a", expires=expires)]
-
-
-def test_a_delay_needs_cluster_version_3(tmp_path):
-    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
-    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
-    with LocalCluster(tmp_path, nodes=1, settings={"listen.drain_ms": 0}) as node:
-        table = create_table(connect(url_of(node)))
-        with pytest.raises(RuntimeError, match="a delay of the time to live"):
-            node.run("bucket", "update", table, "--ttl-delay=1h")
 
 
 def test_only_a_table_has_a_delay_and_only_up_to_a_year(run, table):

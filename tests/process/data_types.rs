@@ -173,10 +173,9 @@ async fn maps_by_commands(user: &User) {
         run_with_input(&["import", "maps", "-", "--endpoint", &endpoint], exported.as_bytes()).await.ok();
         assert_eq!(user.ok("get maps k").await, "milk\t4\nnote\ta=b\n");
     }
-    // A client before 1.2 can't decode the type.
     let client = user.0.client_of(1).await;
     let listed = client.ask(&cartwheel::message::client::BucketList { with_maps: false }).await.unwrap();
-    assert!(listed.iter().all(|listed| listed.bucket.name != "maps"));
+    assert!(listed.iter().any(|listed| listed.bucket.name == "maps"));
     a_full_map_of_counters_can_be_deleted(user).await;
 }
 

@@ -46,7 +46,7 @@ async fn dev_runs_three_nodes_that_store_a_value_and_stop_on_interrupt() {
 async fn the_version_names_the_cluster_versions_and_the_rocksdb_in_use() {
     let version = run(&["--version"]).await.ok();
     assert!(version.starts_with("cartwheel "), "{version}");
-    assert!(version.contains("\ncluster versions 2 to 4\n"), "{version}");
+    assert!(version.contains("\ncluster versions 3 to 4\n"), "{version}");
     assert!(version.contains("\nRocksDB 11.8.1 ("), "{version}");
 }
 

@@ -53,9 +53,9 @@ fn refusal_of_incr(version: u16) -> Option<RequestError> {
 
 #[test]
 fn a_redis_command_is_refused_until_its_version_is_active() {
-    let inactive = RequestError::VersionInactive { feature: "incr".to_owned(), required: 2, active: 1 };
-    assert_eq!(refusal_of_incr(1), Some(inactive));
-    assert!(!matches!(refusal_of_incr(2), Some(RequestError::VersionInactive { .. })));
+    let inactive = RequestError::VersionInactive { feature: "incr".to_owned(), required: 3, active: 2 };
+    assert_eq!(refusal_of_incr(2), Some(inactive));
+    assert!(!matches!(refusal_of_incr(3), Some(RequestError::VersionInactive { .. })));
 }
 
 fn key() -> StoredKey {

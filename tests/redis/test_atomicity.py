@@ -2,7 +2,6 @@
 
 import json
 import re
-import secrets
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
@@ -209,14 +208,6 @@ def test_transactions_that_run_alone_keep_their_order_with_the_commands_after_th
     replies = client.pipeline("DEL turn:a turn:b", failing, *count * 3, "INCR turn:a", next_command, "GET turn:a")
     assert replies[1].code == "ERR" and replies[5:14:4] == [[1, 1], [2, 2], [3, 3]]
     assert (replies[14], replies[16]) == (4, b"4") and not isinstance(replies[15], Error)
-
-
-def test_before_cluster_version_3_an_mset_beyond_a_transaction_is_refused_too(tmp_path):
-    identity = f'id = "{secrets.token_hex(16)}"\nsecret = "{secrets.token_hex(16)}"\nnodes = 1\nport = 7400\n'
-    (tmp_path / "cluster.toml").write_text(identity + "founding_version = 2\n")
-    with Target(tmp_path, settings={"ring.partitions": 16}) as node:
-        assert node.redis()(["MSET", *pairs("wide", 101)]).code == "CROSSSLOT"
-        assert node.metric("redis_non_atomic_commands_total") == 0
 
 
 def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):

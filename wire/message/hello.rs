@@ -17,8 +17,8 @@ pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 /// The data directory of an older cluster is migrated. Clients may still speak protocol version 1.
 pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: PROTOCOL_VERSIONS.max - 1, ..PROTOCOL_VERSIONS };
 
-/// The cluster version of release 1.2, with zstd, the key log, the index of tombstones and erasure.
-pub const VERSION_OF_1_2: u16 = 3;
+/// The protocol versions whose programs know all settings of a bucket, and so may take a backup.
+pub const BACKUP_VERSIONS: VersionRange = VersionRange { min: 3, ..PROTOCOL_VERSIONS };
 
 /// The cluster version of release 2.0, with promises for conditional writes, lost slices, the JSON types of a map's
 /// values, and the times at which users were deleted.

@@ -34,7 +34,7 @@ pub trait Message: Serialize + DeserializeOwned {
 }
 
 macro_rules! bind_for_clients {
-    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* } nodes $nodes:tt) => {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $($since:literal)?;)* } nodes $nodes:tt) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

@@ -1,5 +1,5 @@
-//! Message table: number, reply, sender, path through a node, encoding, access, permission and first protocol version
-//! of each message.
+//! Message table: number, reply, sender, path through a node, encoding, access and permission of each message. The row
+//! of a message that the last release lacks ends with its cluster version.
 //!
 //! One macro holds the rows of the table. This file turns the rows into data, and `mod.rs` binds the rows to the
 //! message types, so that message modules can use kinds without depending on each other.
@@ -15,104 +15,104 @@ macro_rules! with_messages {
     ($then:ident) => {
         $then! {
             clients {
-                1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                1 Hello => Welcome: Anyone Handshake Map Read Open;
                 9 AcceptDataLoss => ClusterDescription: Client Cold Map Write Admin 4;
-                10 HistoryClose => HistoryClosed: Client Cold Map Read OfItems 3;
-                11 HistoryRead => HistoryPage: Client Cold Array Read Read 3;
-                12 AskExtension => String: Client Cold Map Write OfExtension 3;
-                13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup 3;
-                14 Erase => Erasure: Client Cold Map Write Admin 3;
-                15 SlowRequests => SlowRequestsDescription: Anyone Cold Map Read Monitor 3;
-                16 Get => Got: Client Hot Array Read Read 1;
-                17 Put => PutDone: Client Hot Array Write Write 1;
-                18 Delete => Deleted: Client Hot Array Write Write 1;
-                19 List => Listed: Client Cold Array Read Read 1;
-                20 GetBatch => Outcomes<Got>: Client Batch Array Read Read 1;
-                21 PutBatch => Outcomes<PutDone>: Client Batch Array Write Write 1;
-                22 DeleteBatch => Outcomes<Deleted>: Client Batch Array Write Write 1;
-                23 Scan => Scanned: Client Cold Array Read Read 1;
-                24 Watch => Watched: Client Cold Array Read Read 1;
-                25 HotKeys => HotKeysDescription: Client Cold Map Read Read 1;
-                26 Ping => Pong: Client Cold Map Read Monitor 2;
-                27 Query => Queried: Client Cold Array Read Read 2;
-                28 Transact => Transacted: Client Cold Array Write OfItems 2;
-                29 GetSnapshot => GotSnapshot: Client Cold Array Read OfItems 2;
-                30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
-                31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
-                32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;
-                33 BucketList => Vec<BucketDescription>: Client Cold Map Read Monitor 1;
-                34 Status => StatusDescription: Anyone Cold Map Read Monitor 1;
-                35 Ring => RingDescription: Client Cold Map Read Monitor 1;
-                36 Locate => Located: Client Cold Map Read Read 1;
-                37 Hints => HintsDescription: Anyone Cold Map Read Monitor 1;
-                38 Counters => CountersDescription: Anyone Cold Map Read Monitor 1;
-                39 Repair => RepairDescription: Anyone Cold Map Read Monitor 1;
-                40 Cluster => ClusterDescription: Client Cold Map Read Monitor 1;
-                41 LayoutPlan => PlannedLayout: Client Cold Map Read Admin 1;
-                42 LayoutCommit => PlannedLayout: Client Cold Map Write Admin 1;
-                43 LayoutStage => ClusterDescription: Client Cold Map Write Admin 1;
-                44 LayoutHistory => Vec<EpochRecord>: Client Cold Map Read Monitor 1;
-                45 Jobs => JobsDescription: Anyone Cold Map Read Monitor 1;
-                46 Tombstone => TombstoneDescription: Client Cold Map Read Read 1;
-                47 Founding => FoundingDescription: Client Cold Map Read Join 1;
-                48 LayoutCancel => ClusterDescription: Client Cold Map Write Admin 1;
-                49 RepairNow => RepairDescription: Anyone Cold Map Write Backup 1;
-                50 MemberChange => ClusterDescription: Client Cold Map Write Admin 1;
-                51 JobsChange => JobsDescription: Client Cold Map Write Admin 1;
-                52 UserList => Vec<UserDescription>: Client Cold Map Read Admin 1;
-                53 UserChange => Vec<UserDescription>: Client Cold Map Write Admin 1;
-                54 SliceRead => SlicePage: Anyone Cold Map Read Backup 1;
-                55 SliceLeaves => SliceSums: Client Cold Map Read Backup 1;
-                56 SliceWrite => SliceWritten: Client Cold Map Write Admin 1;
-                57 MetadataExport => ExportedMetadata: Client Cold Map Read Backup 1;
-                58 RestoreBegin => (): Client Cold Map Write Admin 1;
-                59 RestoreEnd => (): Client Cold Map Write Admin 1;
-                60 RecordMerge => (): Client Cold Map Write Admin 1;
-                61 BackupEnd => (): Client Cold Map Write Backup 1;
-                62 BucketChange => Vec<BucketDescription>: Client Cold Map Write Admin 1;
-                63 BucketSizes => Vec<BucketSize>: Client Cold Map Read Monitor 1;
+                10 HistoryClose => HistoryClosed: Client Cold Map Read OfItems;
+                11 HistoryRead => HistoryPage: Client Cold Array Read Read;
+                12 AskExtension => String: Client Cold Map Write OfExtension;
+                13 KeyLogRead => KeyLogPage: Anyone Cold Map Read Backup;
+                14 Erase => Erasure: Client Cold Map Write Admin;
+                15 SlowRequests => SlowRequestsDescription: Anyone Cold Map Read Monitor;
+                16 Get => Got: Client Hot Array Read Read;
+                17 Put => PutDone: Client Hot Array Write Write;
+                18 Delete => Deleted: Client Hot Array Write Write;
+                19 List => Listed: Client Cold Array Read Read;
+                20 GetBatch => Outcomes<Got>: Client Batch Array Read Read;
+                21 PutBatch => Outcomes<PutDone>: Client Batch Array Write Write;
+                22 DeleteBatch => Outcomes<Deleted>: Client Batch Array Write Write;
+                23 Scan => Scanned: Client Cold Array Read Read;
+                24 Watch => Watched: Client Cold Array Read Read;
+                25 HotKeys => HotKeysDescription: Client Cold Map Read Read;
+                26 Ping => Pong: Client Cold Map Read Monitor;
+                27 Query => Queried: Client Cold Array Read Read;
+                28 Transact => Transacted: Client Cold Array Write OfItems;
+                29 GetSnapshot => GotSnapshot: Client Cold Array Read OfItems;
+                30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin;
+                31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor;
+                32 BucketCreate => BucketDescription: Client Cold Map Write Admin;
+                33 BucketList => Vec<BucketDescription>: Client Cold Map Read Monitor;
+                34 Status => StatusDescription: Anyone Cold Map Read Monitor;
+                35 Ring => RingDescription: Client Cold Map Read Monitor;
+                36 Locate => Located: Client Cold Map Read Read;
+                37 Hints => HintsDescription: Anyone Cold Map Read Monitor;
+                38 Counters => CountersDescription: Anyone Cold Map Read Monitor;
+                39 Repair => RepairDescription: Anyone Cold Map Read Monitor;
+                40 Cluster => ClusterDescription: Client Cold Map Read Monitor;
+                41 LayoutPlan => PlannedLayout: Client Cold Map Read Admin;
+                42 LayoutCommit => PlannedLayout: Client Cold Map Write Admin;
+                43 LayoutStage => ClusterDescription: Client Cold Map Write Admin;
+                44 LayoutHistory => Vec<EpochRecord>: Client Cold Map Read Monitor;
+                45 Jobs => JobsDescription: Anyone Cold Map Read Monitor;
+                46 Tombstone => TombstoneDescription: Client Cold Map Read Read;
+                47 Founding => FoundingDescription: Client Cold Map Read Join;
+                48 LayoutCancel => ClusterDescription: Client Cold Map Write Admin;
+                49 RepairNow => RepairDescription: Anyone Cold Map Write Backup;
+                50 MemberChange => ClusterDescription: Client Cold Map Write Admin;
+                51 JobsChange => JobsDescription: Client Cold Map Write Admin;
+                52 UserList => Vec<UserDescription>: Client Cold Map Read Admin;
+                53 UserChange => Vec<UserDescription>: Client Cold Map Write Admin;
+                54 SliceRead => SlicePage: Anyone Cold Map Read Backup;
+                55 SliceLeaves => SliceSums: Client Cold Map Read Backup;
+                56 SliceWrite => SliceWritten: Client Cold Map Write Admin;
+                57 MetadataExport => ExportedMetadata: Client Cold Map Read Backup;
+                58 RestoreBegin => (): Client Cold Map Write Admin;
+                59 RestoreEnd => (): Client Cold Map Write Admin;
+                60 RecordMerge => (): Client Cold Map Write Admin;
+                61 BackupEnd => (): Client Cold Map Write Backup;
+                62 BucketChange => Vec<BucketDescription>: Client Cold Map Write Admin;
+                63 BucketSizes => Vec<BucketSize>: Client Cold Map Read Monitor;
             }
             nodes {
-                64 ReplicaPut => ReplicaStored: Node Hot Array Write Peer 1;
-                65 ReplicaGet => ReplicaGot: Node Hot Array Read Peer 1;
-                66 Forward => Forwarded: Node Hot Array Write Peer 1;
-                67 ReplicaList => ReplicaListed: Node Cold Map Read Peer 1;
-                68 HintPull => HintsPulled: Node Cold Map Write Peer 1;
-                69 TreeRoots => TreeRootsRead: Node Cold Map Read Peer 1;
-                70 TreeChildren => TreeChildrenRead: Node Cold Map Read Peer 1;
-                71 RecordsPull => RecordsPulled: Node Cold Map Read Peer 1;
-                72 SliceClocksQuery => SliceClocksRead: Node Cold Map Read Peer 1;
-                73 ReplicaScan => ReplicaScanned: Node Cold Map Read Peer 1;
-                74 AcceptorBatch => AcceptorReplies: Node Hot Array Write Peer 1;
-                75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer 1;
-                76 ChangesRead => Changes: Node Cold Map Read Peer 1;
-                77 SizesQuery => SizesRead: Node Cold Map Read Peer 1;
-                78 Probe => Probe: Node Cold Map Read Peer 2;
-                79 ReplicaLists => ReplicaListsRead: Node Cold Map Read Peer 2;
-                80 HintsWaiting => (): Node Cold Map Read Peer 2;
-                81 RelayedRecords => Vec<Bytes>: Node Cold Map Read Peer 2;
-                82 SizesShared => Vec<(BucketId, BucketSize)>: Node Cold Map Read Peer 2;
-                83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
-                84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
-                85 MembersPush => (): Node Cold Map Write Peer 1;
-                86 LayoutPull => LayoutState: Node Cold Map Read Peer 1;
-                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Map Write Peer 1;
-                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Map Write Peer 1;
-                89 LayoutPropose => Epoch: Node Cold Map Write Peer 1;
-                90 LayoutPush => (): Node Cold Map Write Peer 1;
-                91 LayoutRemove => ClusterDescription: Node Cold Map Write Peer 1;
-                92 CancelVote => Option<LayoutState>: Node Cold Map Write Peer 1;
-                93 ReadinessQuery => Readiness: Node Cold Map Read Peer 1;
-                94 MembersCheck => bool: Node Cold Map Read Peer 2;
-                95 LayoutSince => LayoutNews: Node Cold Map Read Peer 2;
-                96 LayoutAcceptDelta => Option<Result<Ballot, Refused>>: Node Cold Map Write Peer 2;
-                97 LayoutPushDelta => bool: Node Cold Map Write Peer 2;
-                98 ReplicaQuery => ReplicaQueried: Node Cold Array Read Peer 2;
-                99 AttemptProbe => bool: Node Cold Map Read Peer 2;
-                100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer 2;
-                101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer 2;
-                102 KeysPull => KeysPulled: Node Cold Map Read Peer 3;
-                103 TombstonesConfirm => (): Node Cold Map Read Peer 3;
+                64 ReplicaPut => ReplicaStored: Node Hot Array Write Peer;
+                65 ReplicaGet => ReplicaGot: Node Hot Array Read Peer;
+                66 Forward => Forwarded: Node Hot Array Write Peer;
+                67 ReplicaList => ReplicaListed: Node Cold Map Read Peer;
+                68 HintPull => HintsPulled: Node Cold Map Write Peer;
+                69 TreeRoots => TreeRootsRead: Node Cold Map Read Peer;
+                70 TreeChildren => TreeChildrenRead: Node Cold Map Read Peer;
+                71 RecordsPull => RecordsPulled: Node Cold Map Read Peer;
+                72 SliceClocksQuery => SliceClocksRead: Node Cold Map Read Peer;
+                73 ReplicaScan => ReplicaScanned: Node Cold Map Read Peer;
+                74 AcceptorBatch => AcceptorReplies: Node Hot Array Write Peer;
+                75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer;
+                76 ChangesRead => Changes: Node Cold Map Read Peer;
+                77 SizesQuery => SizesRead: Node Cold Map Read Peer;
+                78 Probe => Probe: Node Cold Map Read Peer;
+                79 ReplicaLists => ReplicaListsRead: Node Cold Map Read Peer;
+                80 HintsWaiting => (): Node Cold Map Read Peer;
+                81 RelayedRecords => Vec<Bytes>: Node Cold Map Read Peer;
+                82 SizesShared => Vec<(BucketId, BucketSize)>: Node Cold Map Read Peer;
+                83 ClockQuery => ClockReading: Node Cold Map Read Peer;
+                84 MembersPull => MembersPulled: Node Cold Map Read Peer;
+                85 MembersPush => (): Node Cold Map Write Peer;
+                86 LayoutPull => LayoutState: Node Cold Map Read Peer;
+                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Map Write Peer;
+                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Map Write Peer;
+                89 LayoutPropose => Epoch: Node Cold Map Write Peer;
+                90 LayoutPush => (): Node Cold Map Write Peer;
+                91 LayoutRemove => ClusterDescription: Node Cold Map Write Peer;
+                92 CancelVote => Option<LayoutState>: Node Cold Map Write Peer;
+                93 ReadinessQuery => Readiness: Node Cold Map Read Peer;
+                94 MembersCheck => bool: Node Cold Map Read Peer;
+                95 LayoutSince => LayoutNews: Node Cold Map Read Peer;
+                96 LayoutAcceptDelta => Option<Result<Ballot, Refused>>: Node Cold Map Write Peer;
+                97 LayoutPushDelta => bool: Node Cold Map Write Peer;
+                98 ReplicaQuery => ReplicaQueried: Node Cold Array Read Peer;
+                99 AttemptProbe => bool: Node Cold Map Read Peer;
+                100 DedupHistoryPull => Option<DedupHistoryPage>: Node Cold Map Read Peer;
+                101 OutcomePull => Option<EvictedOutcome>: Node Cold Map Read Peer;
+                102 KeysPull => KeysPulled: Node Cold Map Read Peer;
+                103 TombstonesConfirm => (): Node Cold Map Read Peer;
                 104 SlicesLost => (): Node Cold Map Write Peer 4;
             }
         }
@@ -120,7 +120,7 @@ macro_rules! with_messages {
 }
 
 macro_rules! entries {
-    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* })*) => {
+    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $($since:literal)?;)* })*) => {
         /// Every message of this version, by its number.
         pub const TABLE: &[TableEntry] = &[$($(TableEntry {
             kind: Kind($number),
@@ -131,7 +131,7 @@ macro_rules! entries {
             encoding: Encoding::$encoding,
             access: Access::$access,
             permission: Permission::$permission,
-            since: $since,
+            since: [$($since,)? 0][0],
         },)*)*];
     };
 }
@@ -272,7 +272,7 @@ pub struct TableEntry {
     /// Effect on records.
     pub access: Access,
     pub permission: Permission,
-    /// The protocol version that has added the message. A node refuses the message until that version is active.
+    /// The cluster version until whose activation a node refuses the message; zero if every spoken version has it.
     pub since: u16,
 }
 

@@ -270,7 +270,7 @@ impl Transactions {
             envelope.trace.count(|costs| costs.records += items.len() as u64);
         }
         let principal = envelope.authority.map_or(Principal::Anonymous, |authority| authority.principal);
-        Plan::check_len(&shards.ring.read(), items.len())?;
+        Plan::check_len(items.len())?;
         for item in &items {
             let kind = if item.action.is_check() { Get::KIND } else { Put::KIND };
             self.auth.authorize_principal(&principal, kind, Some(&item.bucket))?;

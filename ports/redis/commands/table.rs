@@ -60,7 +60,7 @@ pub struct KeyCommand {
     pub effect: Effect,
     flags: &'static [Flag],
     /// The first cluster version with the command. Any owner may be the proposer, so all nodes must know the command:
-    /// the row of a new command is `KeyCommand { since: 3, ..row(…) }`.
+    /// the row of a new command is `KeyCommand { since: 4, ..row(…) }`.
     pub since: u16,
     run: fn(&mut Key, &[Bytes]) -> Outcome,
 }

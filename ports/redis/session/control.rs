@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cartwheel::cluster::RedisDatabase;
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel_actors::runtime::tls::Security;
@@ -161,7 +162,7 @@ impl Session<'_> {
         for key in keys {
             watched.add(key);
         }
-        let keys_max = self.shared.transaction_keys_max();
+        let keys_max = TRANSACTION_KEYS_MAX;
         if watched.keys().len() > keys_max {
             self.count_refusal("watch");
             return Err(format!("CROSSSLOT WATCH takes at most the {keys_max} keys of a transaction").into());

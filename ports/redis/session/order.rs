@@ -5,6 +5,7 @@ use std::iter;
 use std::sync::Arc;
 
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::Access;
 use cartwheel_redis::{Batch, Code, Failure, Neighbour, NotCommitted, Reply, Run, Shape, errors};
 use tokio::time::Instant;
@@ -90,7 +91,7 @@ impl Session<'_> {
                     continue;
                 }
                 Step::Plain(batch) if self.keeps_order().await => {
-                    self.run_next(batch.into_runs(self.shared.transaction_keys_max()));
+                    self.run_next(batch.into_runs(TRANSACTION_KEYS_MAX));
                     continue;
                 }
                 Step::Plain(batch) | Step::Run(Run::ByKey(batch)) => self.run_by_key(batch).await,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cartwheel::bucket::{Bucket, RedisAtomicity};
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
 use cartwheel::message::Access;
 use cartwheel_redis::{
@@ -73,7 +74,7 @@ impl Session<'_> {
 
     fn rules<'b>(&self, bucket: &'b Bucket) -> AtomicityRules<'b> {
         let allows_batches = self.shared.config.multi_key_writes;
-        AtomicityRules { bucket, allows_batches, keys_max: self.shared.transaction_keys_max() }
+        AtomicityRules { bucket, allows_batches, keys_max: TRANSACTION_KEYS_MAX }
     }
 
     fn counted(&self, name: &str, bucket: &Bucket, placement: Placement) -> Placement {
@@ -88,7 +89,7 @@ impl Session<'_> {
 
     /// Lets atomic commands wait for the next flush, so that they can share a commit with those that follow.
     async fn add_neighbour(&mut self, name: &'static str, batch: Batch) {
-        if !self.neighbours.have_room_for(&self.batch, &batch, self.shared.transaction_keys_max()) {
+        if !self.neighbours.have_room_for(&self.batch, &batch, TRANSACTION_KEYS_MAX) {
             self.run_batch().await;
         }
         // The open batch keeps its sizes, which bound the neighbours too.

@@ -49,7 +49,7 @@ pub struct StoreState {
     /// In a large cluster: the newest epoch in which the store had no record of a preference list that the node has left.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub released_epoch: Option<u64>,
-    /// The progress of the job `compaction`; `None` before cluster version 3.
+    /// The progress of the job `compaction`; `None` until the job has first run.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub compaction: Option<Compaction>,
 }

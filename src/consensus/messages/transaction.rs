@@ -68,9 +68,9 @@ pub enum Step {
     Record(AttemptId, RecordStep),
     /// Waits until the key has no intent, and makes other writes wait until a prepare with the same transaction record.
     Reserve(IntentOwner),
-    /// Like `Reserve`, but replies `Conflict` instead of waiting. Needs cluster version 3.
+    /// Like `Reserve`, but replies `Conflict` instead of waiting.
     TryReserve(IntentOwner),
-    /// A drainer's step: removes the changes up to a ballot from the outbox of a history. Needs cluster version 3.
+    /// A drainer's step: removes the changes up to a ballot from the outbox of a history.
     Trim { history: u32, up_to: u64 },
     /// Gets the commit floor of the history of the key's bucket. The coordinator's node sends a get in its place.
     GetFloor,

@@ -47,7 +47,7 @@ pub(super) struct Poll {
     recovered: Places,
     /// The owners that have lost their data and are being rebuilt. Their replies count neither for nor against a read.
     lost: Places,
-    /// The owners that have replied with [`ReplicaError::bucket_closed`].
+    /// The owners that have replied with [`ReplicaError::BucketClosed`].
     closed: Places,
     /// The owners whose link broke before their reply. They may have voted, whatever they reply when asked again.
     interrupted: Places,
@@ -110,7 +110,7 @@ impl Poll {
             // A broken link does not count as a reply, so the owner can be asked again.
             AcceptorReply::Failed(ReplicaError::Unreachable) => return self.interrupted.insert(place),
             AcceptorReply::Failed(ReplicaError::Overloaded | ReplicaError::Late { .. }) => self.has_busy_owner = true,
-            AcceptorReply::Failed(error) if error == ReplicaError::bucket_closed() => self.closed.insert(place),
+            AcceptorReply::Failed(error) if error.is_bucket_closed() => self.closed.insert(place),
             AcceptorReply::Failed(_)
             | AcceptorReply::KeyPromised
             | AcceptorReply::KeyPromisedAgain
@@ -250,16 +250,16 @@ mod tests {
     fn a_record_is_ruled_out_only_by_a_quorum_that_has_never_voted_for_it() {
         let is_ruled_out = |errors: &[ReplicaError]| {
             let mut poll = poll();
-            poll.count(1, AcceptorReply::Failed(ReplicaError::bucket_closed()));
+            poll.count(1, AcceptorReply::Failed(ReplicaError::BucketClosed));
             for error in errors {
                 poll.count(2, AcceptorReply::Failed(error.clone()));
             }
             poll.is_ruled_out()
         };
-        assert!(is_ruled_out(&[ReplicaError::bucket_closed()]));
+        assert!(is_ruled_out(&[ReplicaError::BucketClosed]) && is_ruled_out(&[ReplicaError::bucket_closed_in(3)]));
         assert!(!is_ruled_out(&[]));
         assert!(!is_ruled_out(&[ReplicaError::UnknownBucket]));
-        assert!(!is_ruled_out(&[ReplicaError::Unreachable, ReplicaError::bucket_closed()]));
+        assert!(!is_ruled_out(&[ReplicaError::Unreachable, ReplicaError::BucketClosed]));
     }
 
     #[test]

@@ -433,7 +433,10 @@ impl<C> Proposer<'_, C> {
     pub(super) fn failed_locally(&mut self, target: &Target, purpose: &mut Purpose<C>, error: &ReplicaError) {
         let node = self.machine.node;
         let cause = match (error, purpose) {
-            (ReplicaError::Restarted | ReplicaError::StoreFailed(_), Purpose::Batch(batch)) => {
+            (
+                ReplicaError::Restarted | ReplicaError::StoreFailed(_) | ReplicaError::BucketClosed,
+                Purpose::Batch(batch),
+            ) => {
                 return batch.mark_in_doubt();
             }
             (ReplicaError::DiskFull(disk), _) => RequestError::disk_full(node, *disk),

@@ -15,7 +15,6 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::SORT_KEY_SEPARATOR;
 use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::message::client::{ErrorKind, Got, Queried, QueriedItem, Query, RequestError};
-use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::replica::query_messages::{QueryMode, ReplicaQuery, TombstonesConfirm};
 use crate::ring::Ring;
@@ -108,12 +107,10 @@ impl QueryPage {
     }
 
     /// Makes this a page of the [entries](LocalEntry) of a table's local indexes. Each key of the page is an entry, and
-    /// comes with the value of its item, which may have another entry by now. Fails before cluster version 3.
-    pub fn of_local_index(self, ring: &Ring) -> Result<Self, RequestError> {
-        if ring.active_version() < VERSION_OF_1_2 {
-            return Err(RequestError::NotOrdered { name: self.bucket.name.clone() });
-        }
-        Ok(Self { mode: QueryMode::LocalIndex, ..self })
+    /// comes with the value of its item, which may have another entry by now.
+    #[must_use]
+    pub fn of_local_index(self) -> Self {
+        Self { mode: QueryMode::LocalIndex, ..self }
     }
 
     pub fn bucket(&self) -> &Arc<Bucket> {
@@ -143,7 +140,7 @@ impl QueryPage {
             reverse: self.reverse,
             limit: limit.min(LIST_LIMIT_MAX as usize) as u32,
             wants_values: false,
-            mode: (ring.active_version() >= VERSION_OF_1_2).then_some(self.mode),
+            mode: Some(self.mode),
         };
         Ok(Some(QueryRound::new(ring, bucket, node, request)))
     }
@@ -238,9 +235,8 @@ impl QueryPage {
     }
 
     /// The request that tells the owners of the tombstones that were confirmed since the last call, if they are many.
-    pub fn take_confirmed(&mut self, ring: &Ring) -> Option<TombstonesConfirm> {
-        let request = self.runs.take(self.bucket.id)?;
-        (ring.active_version() >= VERSION_OF_1_2).then_some(request)
+    pub fn take_confirmed(&mut self) -> Option<TombstonesConfirm> {
+        self.runs.take(self.bucket.id)
     }
 
     /// Whether to finish the page short, after `elapsed` of the time `wait` that the client waits. Fails once a page that

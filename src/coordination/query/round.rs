@@ -31,8 +31,6 @@ pub struct QueryRound {
     replies: Vec<(NodeId, ReplicaQueried)>,
     /// Whether an owner that is up has refused, and so may have a record that no reply has.
     is_opposed: bool,
-    /// Whether an owner has refused because it has not stored the local indexes yet.
-    lacks_index: bool,
 }
 
 #[derive(Debug)]
@@ -102,7 +100,6 @@ impl QueryRound {
             in_flight: Vec::new(),
             replies: Vec::new(),
             is_opposed: false,
-            lacks_index: false,
         }
     }
 
@@ -147,12 +144,6 @@ impl QueryRound {
         self.disconnected(owner);
     }
 
-    /// Notes an owner that has not stored the local indexes yet. If the round fails, its error is `NotOrdered`.
-    pub fn lacks_index(&mut self, owner: NodeId) {
-        self.lacks_index = true;
-        self.refused(owner);
-    }
-
     pub fn disconnected(&mut self, owner: NodeId) {
         self.in_flight.retain(|asked| *asked != owner);
     }
@@ -181,9 +172,6 @@ impl QueryRound {
         }
         if !self.in_flight.is_empty() || !self.unasked.is_empty() {
             return None;
-        }
-        if self.lacks_index {
-            return Some(Err(RequestError::NotOrdered { name: self.bucket.name.clone() }));
         }
         counted.extend(self.nodes_with(RecoveryState::Unrecovered));
         if self.is_opposed || !self.quorum.is_met_by(&counted) {

@@ -287,7 +287,7 @@ impl Transaction {
     }
 
     /// Whether a commit with another fingerprint may predate a truncation, restore or creation of one of its buckets.
-    /// The fingerprint alone does not tell, since a coordinator of 1.1.0 writes none. `recorded` is the version of the
+    /// The fingerprint alone does not tell, since a stored record may have none. `recorded` is the version of the
     /// transaction record.
     fn may_have_lost(&self, results: &[ItemResult], recorded: u64) -> bool {
         let mut oldest = recorded;

@@ -59,7 +59,7 @@ impl KeyLocks {
     pub fn new(plan: &Plan, owner: IntentOwner) -> Self {
         let mut keys = Vec::from_iter(plan.items.iter().map(|planned| planned.address()));
         keys.sort_unstable();
-        let window = if plan.may_try_locks { keys.len() } else { 1 };
+        let window = keys.len();
         Self { owner, keys, locked: 0, touched: 1, next: NextLocks::Wait(Vec::new()), window }
     }
 

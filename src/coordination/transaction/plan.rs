@@ -11,10 +11,9 @@ use crate::consensus::messages::transaction::KeyAddress;
 use crate::consensus::register::Round;
 use crate::coordination::check_item;
 use crate::keyspace::Keyspace;
-use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX_OF_1_1};
+use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use crate::message::client::{BucketKey, ItemAction, RequestError, TransactItem};
 use crate::message::encode;
-use crate::message::hello::VERSION_OF_1_2;
 use crate::node::ClusterId;
 use crate::ring::Ring;
 use crate::ring::layout::Principal;
@@ -31,8 +30,6 @@ pub struct Plan {
     pub canonical_digest: u64,
     /// Each round below this one has begun before the last creation, truncation or restore of any linearizable bucket.
     pub(super) round_floor: Round,
-    /// Whether the proposers know the step that locks a key without waiting.
-    pub(super) may_try_locks: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +48,7 @@ impl Plan {
     /// Fails with `BadTransaction`, or with the error that an operation on a single key would get.
     pub fn new(ring: &Ring, items: Vec<TransactItem>) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
-        Self::check_len(ring, items.len())?;
+        Self::check_len(items.len())?;
         let bytes: usize = items.iter().map(TransactItem::bytes).sum();
         if bytes > TRANSACTION_BYTES_MAX {
             return Err(bad(format!("its {bytes} bytes are over the limit of {TRANSACTION_BYTES_MAX}: split it")));
@@ -70,22 +67,13 @@ impl Plan {
             planned.push(PlannedItem { bucket, item });
         }
         let round_floor = Round::at(WallTime(ring.layout().state().epoch.metadata.round_floor_ms));
-        let may_try_locks = ring.active_version() >= VERSION_OF_1_2;
-        Ok(Self { items: planned, digest, canonical_digest: digest, round_floor, may_try_locks })
-    }
-
-    /// The most keys of a transaction in the active cluster version.
-    pub fn keys_max(ring: &Ring) -> usize {
-        if ring.active_version() >= VERSION_OF_1_2 { TRANSACTION_KEYS_MAX } else { TRANSACTION_KEYS_MAX_OF_1_1 }
+        Ok(Self { items: planned, digest, canonical_digest: digest, round_floor })
     }
 
     /// Refuses a transaction without keys, or with too many.
-    pub fn check_len(ring: &Ring, keys: usize) -> Result<(), RequestError> {
+    pub fn check_len(keys: usize) -> Result<(), RequestError> {
         if !(1..=TRANSACTION_KEYS_MAX).contains(&keys) {
             return Err(bad(format!("it has {keys} keys, outside the limits of 1 to {TRANSACTION_KEYS_MAX}")));
-        }
-        if keys > TRANSACTION_KEYS_MAX_OF_1_1 {
-            ring.require_version(VERSION_OF_1_2, "a transaction of over 100 keys")?;
         }
         Ok(())
     }
@@ -114,8 +102,8 @@ impl Plan {
     }
 
     /// The number of a first attempt: a 32-bit fingerprint of the request and its bucket ids, followed by `random`
-    /// (TRANSACTIONS.md, rules 11 and 11a). The fingerprint can't go into the record's digest, which nodes of 1.1.0
-    /// compare.
+    /// (TRANSACTIONS.md, rules 11 and 11a). The fingerprint can't go into the record's digest, which must match that of a
+    /// stored record without one.
     pub fn attempt_number(&self, cluster: ClusterId, record: &KeyAddress, random: u32) -> u64 {
         let buckets = Vec::from_iter(self.items.iter().map(|planned| planned.bucket.id));
         let fingerprint = xxh3_64(&encode(&(self.canonical_digest, cluster.to_string(), &record.key, buckets)));

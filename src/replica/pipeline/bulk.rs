@@ -38,9 +38,7 @@ impl<A: Clone> Pipeline<A> {
             if let Bulk::Ingest(table) = &bulk {
                 for (key, record) in &table.records {
                     index::update(&mut open.batch, key, None, Some(record));
-                    if self.indexes_tombstones {
-                        TombstoneEntry::add(&mut open.batch, key, self.hints.now, record);
-                    }
+                    TombstoneEntry::add(&mut open.batch, key, self.hints.now, record);
                     if self.local_indexes.cover(key) {
                         self.local_indexes.update(&mut open.batch, key, (None, Some(record)), self.hints.now);
                     }
@@ -87,7 +85,6 @@ impl<A: Clone> Pipeline<A> {
         }
         index::update(batch, key, expiry, record);
         if let Some(record) = record
-            && self.indexes_tombstones
             && !failpoints::is_planted(PlantedBug::SkipTheTombstoneIndex)
         {
             TombstoneEntry::add(batch, key, self.hints.now, record);

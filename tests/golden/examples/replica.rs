@@ -58,6 +58,15 @@ fn puts() -> Vec<Example> {
                 failed: failed.map(|(slot, error)| (operation(slot), error)).collect(),
             },
         ),
+        reply::<ReplicaPut>(
+            "refused by a closed bucket",
+            ReplicaStored {
+                outranked: Vec::new(),
+                view: VIEW,
+                stored: Vec::new(),
+                failed: vec![(operation(1), ReplicaError::BucketClosed)],
+            },
+        ),
     ]
 }
 
@@ -212,6 +221,6 @@ mod tests {
     #[test]
     fn every_answer_and_error_of_a_replica_has_an_example() {
         assert_all_shown(&answers());
-        assert_all_shown(&errors());
+        assert_all_shown(&[errors(), vec![ReplicaError::BucketClosed]].concat());
     }
 }

@@ -55,7 +55,7 @@ impl Tap {
 }
 
 macro_rules! decoders {
-    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* } nodes $nodes:tt) => {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $($since:literal)?;)* } nodes $nodes:tt) => {
         fn body_of(frame: &Frame) -> Option<Value> {
             match frame.kind.0 {
                 $($number => serde_json::to_value(decode::<$message>(frame.kind, &frame.body).ok()?).ok(),)*

@@ -45,7 +45,7 @@ pub struct RestoreBegin {
     pub buckets: Vec<Bucket>,
     pub users: Vec<ExportedUser>,
     /// The ids of buckets that the backup lacks, and that its intents or transaction records may name. They count as
-    /// deleted. Needs cluster version 2.
+    /// deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub omitted: Vec<BucketId>,
 }
@@ -90,7 +90,7 @@ pub struct SliceRead {
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub keyspace: Option<Keyspace>,
     /// Stored keys in ascending order, to read instead of `leaves`. A page omits the keys without a record, and covers
-    /// at most 256 keys. Needs cluster version 3.
+    /// at most 256 keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub keys: Vec<Bytes>,
 }

@@ -22,7 +22,7 @@ pub struct BucketCreate {
 /// Requests all buckets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketList {
-    /// Whether the reply may have buckets of maps, whose type a client before 1.2 can't decode.
+    /// Ignored, except by a node of release 1.2, which otherwise leaves out the buckets of maps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub with_maps: bool,
 }

@@ -54,8 +54,8 @@ pub enum StagedChange {
     },
     /// Force-removes a lost member, even if the member has the last copy of some keys.
     RemoveWithData { node: NodeId },
-    /// Sets the replication of a bucket's keyspace, and so of all buckets in that keyspace. Needs cluster version 2,
-    /// and a majority of the members.
+    /// Sets the replication of a bucket's keyspace, and so of all buckets in that keyspace. Needs a majority
+    /// of the members.
     Replication { bucket: String, replication: Replication },
     /// Drops all changes staged since the last layout. Removed members stay removed.
     Clear,
@@ -79,7 +79,7 @@ pub struct ClusterDescription {
     pub draining: Vec<NodeId>,
     /// Every node that the replying node knows, by id.
     pub members: Vec<ClusterMember>,
-    /// The background jobs that an operator has paused, but for `Index` and `Compaction`, which older clients can't decode.
+    /// The background jobs that an operator has paused, but for `Index` and `Compaction`.
     pub paused_jobs: Vec<JobKind>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub is_index_paused: bool,

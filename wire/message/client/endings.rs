@@ -5,8 +5,8 @@ use super::watch::Watch;
 use super::{
     AcceptDataLoss, AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase,
     Get, GetBatch, GetSnapshot, JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List,
-    Locate, MemberChange, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves,
-    SliceRead, SliceWrite, Tombstone, Transact, UserChange,
+    Locate, MemberChange, MetadataExport, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd,
+    Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -55,9 +55,8 @@ impl RequestError {
                 true
             }
             Self::Unauthenticated { .. } | Self::Forbidden { .. } => true,
-            Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } | Self::TlsRequired => {
-                kind == Hello::KIND
-            }
+            Self::HelloExpected | Self::WrongCluster { .. } | Self::TlsRequired => kind == Hello::KIND,
+            Self::UnsupportedVersion { .. } => matches!(kind, Hello::KIND | MetadataExport::KIND),
             Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
             Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_batch(kind),
             Self::BatchTooLong { .. } => is_batch(kind) || matches!(kind, Get::KIND | Put::KIND),

@@ -25,9 +25,9 @@ pub enum JobKind {
     Gc,
     /// Verifies the checksums of all records.
     Scrub,
-    /// The indexer of DynamoDB tables: backfills, and the repair of index entries. Needs cluster version 2.
+    /// The indexer of DynamoDB tables: backfills, and the repair of index entries.
     Index,
-    /// Rewrites the files of a store: with zstd after an upgrade, and for an erasure. Needs cluster version 3.
+    /// Rewrites the files of a store: after a migration, and for an erasure.
     Compaction,
 }
 
@@ -44,8 +44,8 @@ impl JobKind {
         Self::Compaction,
     ];
 
-    /// Whether clients of version 1.0 can decode the kind.
-    pub fn is_of_version_1(self) -> bool {
+    /// Whether replies have the kind in their lists of jobs, and not in a field of its own.
+    pub fn is_in_lists(self) -> bool {
         !matches!(self, Self::Index | Self::Compaction)
     }
 
@@ -101,12 +101,12 @@ pub enum JobChange {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsDescription {
     pub node: NodeId,
-    /// One entry for each kind of job but `Index` and `Compaction`, which older clients can't decode.
+    /// One entry for each kind of job but `Index` and `Compaction`.
     pub jobs: Vec<JobDescription>,
-    /// The job `Index`, from cluster version 2 on.
+    /// The job `Index`.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub index: Option<JobDescription>,
-    /// The job `Compaction`; `None` from a node of 1.1.
+    /// The job `Compaction`.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub compaction: Option<JobDescription>,
     /// The time of the last [`Erase`] that this node has completed, in milliseconds since 1970.

@@ -75,7 +75,7 @@ pub struct StatusDescription {
     #[serde(default)]
     pub shared_settings: Vec<(String, String)>,
     /// The sickness that the node has found in itself for five seconds. `network` and `no_quorum` may be the fault of
-    /// its peers. Since cluster version 2.
+    /// its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub sickness: Option<Sickness>,
     /// Whether the node is sick, and its disk takes longer than requests wait.

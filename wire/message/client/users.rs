@@ -116,7 +116,7 @@ pub enum UserEdit {
     },
     Delete,
     /// Adds an access key for the DynamoDB API, with an id of 20 random capital letters and digits. The reply has the
-    /// key's secret. Needs cluster version 2.
+    /// key's secret.
     AddAccessKey {
         id: String,
     },

@@ -14,13 +14,12 @@ use crate::coordination::transaction::tests::registers::{ORIGIN, Registers};
 use crate::gossip::failure::{Rank, Ranking};
 use crate::key::BucketId;
 use crate::message::client::{Got, ItemAction, Queried, Query, RequestError, Sibling};
-use crate::message::hello::VERSION_OF_1_2;
 use crate::node::NodeId;
 use crate::replica::query_messages::{
     DEAD_RUN_MIN, QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
 };
 use crate::ring::Ring;
-use crate::ring::layout::{Layout, LayoutMember, LayoutState};
+use crate::ring::layout::{Layout, LayoutMember};
 use crate::store::KeyRange;
 use crate::version::{
     ConflictRule, ContextSecret, Dot, Extras, Record, RecordHeader, RequestId, Stamp, Value, Version,
@@ -75,10 +74,8 @@ impl Owners {
     pub(super) fn new(rule: ConflictRule) -> Self {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let bucket = Bucket { id: BUCKET, conflict: rule, partitioned: true, ..Bucket::default_bucket(3) };
-        let first = Layout::first((1..=3).map(member).collect(), 2).state().clone();
-        let epoch = first.epoch.revised(|metadata| metadata.version = VERSION_OF_1_2);
         Self {
-            ring: Ring::new(Arc::new(Layout::new(LayoutState { epoch, ..first })), [bucket]),
+            ring: Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [bucket]),
             rule,
             registers: Registers::default(),
             stores: BTreeMap::from([(1, BTreeMap::new()), (2, BTreeMap::new()), (3, BTreeMap::new())]),
@@ -199,7 +196,7 @@ impl Owners {
                 page.add_gets(replies);
                 self.batches_of_gets += 1;
             }
-            self.confirmed.extend(page.take_confirmed(&self.ring));
+            self.confirmed.extend(page.take_confirmed());
         }
         page.finish()
     }
