@@ -11,24 +11,21 @@ use crate::{child, strace};
 const CHILD: &str = "broken_disk::child_on_a_broken_disk";
 
 #[test]
-fn a_failed_sync_fails_everything_later_and_is_never_retried() {
-    let test = "a_failed_sync_fails_everything_later_and_is_never_retried";
-    the_second_fails(test, "fdatasync", "inject=fdatasync:error=EIO:when=2+");
+#[ignore = "needs strace: `make test` runs it where that works"]
+fn a_failed_sync_fails_everything_later_and_is_never_retried_with_strace() {
+    the_second_fails("fdatasync", "inject=fdatasync:error=EIO:when=2+");
 }
 
 /// RocksDB alone would write the next batch, and silently lose the failed one.
 #[test]
-fn a_single_failed_write_fails_everything_later_though_the_next_would_succeed() {
-    let test = "a_single_failed_write_fails_everything_later_though_the_next_would_succeed";
-    the_second_fails(test, "write", "inject=write:error=EIO:when=2");
+#[ignore = "needs strace: `make test` runs it where that works"]
+fn a_single_failed_write_fails_everything_later_though_the_next_would_succeed_with_strace() {
+    the_second_fails("write", "inject=write:error=EIO:when=2");
 }
 
 /// `strace` counts by thread: the identity is written by the thread that opens, the batch before
 /// the failure by the commit thread, and the second call of either fails.
-fn the_second_fails(test: &str, call: &str, fault: &str) {
-    if !strace::is_here() {
-        return child::skip(test, "there is no strace that may trace");
-    }
+fn the_second_fails(call: &str, fault: &str) {
     let directory = TempDir::new().unwrap();
     let log = directory.path().join("store").join(name_of_the_first_log());
     let trace = format!("trace={call}");

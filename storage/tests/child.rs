@@ -4,7 +4,6 @@
 //! nothing.
 
 use std::env;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -28,10 +27,4 @@ pub fn command(behind: &[&str], test: &str, directory: &Path) -> Command {
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).env(DIRECTORY, directory);
     command
-}
-
-/// Reports a skipped test. It bypasses the capture of output, so that every run shows it.
-pub fn skip(test: &str, why: &str) {
-    let line = format!("SKIPPED {test}: {why}\n");
-    std::io::stderr().write_all(line.as_bytes()).unwrap();
 }

@@ -6,7 +6,6 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::mpsc::sync_channel;
 
 use bytes::Bytes;
@@ -25,25 +24,21 @@ const CHILD: &str = "full_disk::child_on_a_disk_that_fills_up";
 const ON_A_SMALL_DISK: &str = r#"mount -t tmpfs -o size=64m cartwheel "$0" && exec "$@""#;
 
 #[test]
-fn a_full_disk_fails_everything_later_and_nothing_earlier() {
-    run_on_a_small_disk("a_full_disk_fails_everything_later_and_nothing_earlier", CHILD);
+#[ignore = "needs a mount namespace: `make test` runs it where that works"]
+fn a_full_disk_fails_everything_later_and_nothing_earlier_with_a_small_disk() {
+    run_on_a_small_disk(CHILD);
 }
 
 #[test]
-fn a_compaction_succeeds_after_an_earlier_one_has_met_a_full_disk() {
-    let test = "a_compaction_succeeds_after_an_earlier_one_has_met_a_full_disk";
-    run_on_a_small_disk(test, "full_disk::child_that_compacts_on_a_full_disk");
+#[ignore = "needs a mount namespace: `make test` runs it where that works"]
+fn a_compaction_succeeds_after_an_earlier_one_has_met_a_full_disk_with_a_small_disk() {
+    run_on_a_small_disk("full_disk::child_that_compacts_on_a_full_disk");
 }
 
-fn run_on_a_small_disk(test: &str, child: &str) {
+fn run_on_a_small_disk(child: &str) {
     let directory = TempDir::new().unwrap();
     let fence = fence(directory.path());
     let fence: Vec<_> = fence.iter().map(String::as_str).collect();
-    let mut probe = Command::new(fence[0]);
-    let probe = probe.args(&fence[1..]).arg("true").stderr(Stdio::null());
-    if !probe.status().is_ok_and(|status| status.success()) {
-        return child::skip(test, "no mount namespace for a small disk");
-    }
     let ran = child::command(&fence, child, directory.path()).output().unwrap();
     let printed = String::from_utf8_lossy(&ran.stdout);
     assert!(ran.status.success(), "{printed}");

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use crate::child;
 
@@ -14,14 +13,6 @@ pub struct Call {
     pub file: String,
     /// Its result, `0` or `-1 EIO (Input/output error) (INJECTED)` for example.
     pub answer: String,
-}
-
-/// Whether `strace` is installed and allowed to trace.
-pub fn is_here() -> bool {
-    let mut command = Command::new("strace");
-    command.args(["-o", "/dev/null", "true"]);
-    let status = command.stderr(Stdio::null()).status();
-    status.is_ok_and(|status| status.success())
 }
 
 /// Runs a child under `strace`, which must succeed, and returns its calls in the order of their

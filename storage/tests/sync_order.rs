@@ -30,11 +30,8 @@ enum Violation {
 }
 
 #[test]
-fn a_synced_batch_is_acknowledged_after_the_log_is_synced() {
-    if !strace::is_here() {
-        let test = "a_synced_batch_is_acknowledged_after_the_log_is_synced";
-        return child::skip(test, "there is no strace that may trace");
-    }
+#[ignore = "needs strace: `make test` runs it where that works"]
+fn a_synced_batch_is_acknowledged_after_the_log_is_synced_with_strace() {
     assert_eq!(check(&traced()), Ok(BATCHES));
 }
 
@@ -92,7 +89,7 @@ fn the_sync_order_check_distinguishes_the_violations() {
     assert_eq!(check(vec![acknowledged(), written(), synced("0")]), too_early);
 }
 
-mod planted {
+mod planted_faults {
     use super::*;
     use tempfile::TempDir;
 

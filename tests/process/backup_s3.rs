@@ -28,8 +28,7 @@ struct Garage {
 }
 
 impl Garage {
-    /// `None` if Garage is not installed.
-    async fn start() -> Option<Self> {
+    async fn start() -> Self {
         let (data, port) = (directory(), ports::block(1));
         let (path, rpc) = (data.path().display(), port + 1);
         let config = format!(
@@ -38,7 +37,7 @@ impl Garage {
              [s3_api]\ns3_region = 'garage'\napi_bind_addr = '127.0.0.1:{port}'\n"
         );
         fs::write(data.path().join("garage.toml"), config).unwrap();
-        let _process = garage(&data, "server").stderr(Stdio::null()).spawn().ok()?;
+        let _process = garage(&data, "server").stderr(Stdio::null()).spawn().unwrap();
         let own = Self { _process, data, port };
         let node = own.run("node id --quiet").await;
         own.run(&format!("layout assign --zone one --capacity 1G {}", &node[..16])).await;
@@ -46,7 +45,7 @@ impl Garage {
         own.run("bucket create backups").await;
         own.run(&format!("key import --yes {KEY_ID} {SECRET}")).await;
         own.run(&format!("bucket allow --read --write backups --key {KEY_ID}")).await;
-        Some(own)
+        own
     }
 
     async fn run(&self, words: &str) -> String {
@@ -76,11 +75,9 @@ fn garage(data: &TempDir, words: &str) -> Command {
 }
 
 #[tokio::test]
-async fn a_backup_in_an_s3_bucket_is_continued_pruned_and_restored() {
-    let Some(garage) = Garage::start().await else {
-        println!("SKIPPED: `garage` is not on the PATH");
-        return;
-    };
+#[ignore = "needs garage: `make test` runs it where that works"]
+async fn a_backup_in_an_s3_bucket_is_continued_pruned_and_restored_with_garage() {
+    let garage = Garage::start().await;
     let (original, restored, keys) = (start(1, 4).await, start(1, 4).await, keys("key", 100));
     put_all(&original.client().await.bucket("default"), &keys).await;
     let run = async |words: &[&str]| garage.cartwheel(&original, SECRET, words).await;

@@ -13,17 +13,9 @@ async fn cert(home: &Path, words: &str) -> Ended {
     program().current_dir(home).arg("cert").args(words.split(' ')).output().await.unwrap().into()
 }
 
-/// False if openssl is not installed.
-async fn openssl(home: &Path, words: &str) -> bool {
-    let ended = Ended::from(
-        Command::new("sh").current_dir(home).args(["-c", &format!("openssl {words}")]).output().await.unwrap(),
-    );
-    if ended.code == Some(127) {
-        println!("SKIPPED: `openssl` is not on the PATH");
-        return false;
-    }
-    ended.ok();
-    true
+async fn openssl(home: &Path, words: &str) {
+    let output = Command::new("sh").current_dir(home).args(["-c", &format!("openssl {words}")]).output().await;
+    Ended::from(output.unwrap()).ok();
 }
 
 #[tokio::test]
@@ -54,7 +46,8 @@ async fn a_key_is_written_through_no_symbolic_link() {
 }
 
 #[tokio::test]
-async fn a_ca_that_cannot_sign_is_refused_with_advice() {
+#[ignore = "needs openssl: `make test` runs it where that works"]
+async fn a_ca_that_cannot_sign_is_refused_with_advice_with_openssl() {
     let home = directory();
     let home = home.path();
     fs::create_dir(home.join("ca")).unwrap();
@@ -63,9 +56,7 @@ async fn a_ca_that_cannot_sign_is_refused_with_advice() {
             "req -x509 -new -key ca/ca.key -subj {subject} -out ca/ca.crt -addext basicConstraints=critical,CA:TRUE"
         )
     };
-    if !openssl(home, "ecparam -name prime256v1 -genkey -noout -out ca/ca.key").await {
-        return;
-    }
+    openssl(home, "ecparam -name prime256v1 -genkey -noout -out ca/ca.key").await;
     openssl(home, &self_signed("/CN=ca")).await;
     let refused = cert(home, "client shop").await.failed(3);
     let repair = refused.split_once("`openssl ").unwrap().1.split_once('`').unwrap().0;

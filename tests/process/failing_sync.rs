@@ -1,11 +1,5 @@
 //! A disk that fails to sync: its node ends at once, and whatever was acknowledged is found afterwards.
 
-use std::io::Write;
-use std::process::Stdio;
-use std::time::Duration;
-
-use tokio::process::Command;
-
 use crate::cluster::Cluster;
 use crate::lost_disk::marked;
 use crate::writer::{Writing, assert_all_found};
@@ -17,11 +11,8 @@ const BETWEEN: usize = 300;
 const FAULT: &str = "inject=fdatasync:error=EIO:when=200+";
 
 #[tokio::test]
-async fn every_acknowledged_write_is_found_after_a_sync_has_failed() {
-    if !can_inject().await {
-        let line = "SKIPPED every_acknowledged_write_is_found_after_a_sync_has_failed: no strace\n";
-        return std::io::stderr().write_all(line.as_bytes()).unwrap();
-    }
+#[ignore = "needs strace: `make test` runs it where that works"]
+async fn every_acknowledged_write_is_found_after_a_sync_has_failed_with_strace() {
     let mut cluster = Cluster::planned();
     cluster.start_node(1);
     cluster.start_node(3);
@@ -44,12 +35,4 @@ async fn every_acknowledged_write_is_found_after_a_sync_has_failed() {
     for node in 1..=3 {
         assert_all_found(&cluster.client_of(node).await, 2, &keys).await;
     }
-}
-
-pub async fn can_inject() -> bool {
-    let mut probe = Command::new("strace");
-    probe.args(["-o", "/dev/null", "-e", FAULT, "true"]);
-    let probe = probe.stdout(Stdio::null()).stderr(Stdio::null()).status();
-    let probe = tokio::time::timeout(Duration::from_secs(10), probe).await;
-    matches!(probe, Ok(Ok(status)) if status.success())
 }

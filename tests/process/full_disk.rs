@@ -4,9 +4,8 @@
 //! left behind; where the system gives none, the test says that it was skipped.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
@@ -33,11 +32,8 @@ exec "$@"
 "#;
 
 #[tokio::test]
-async fn a_full_disk_stops_only_puts_and_the_node_recovers_by_itself() {
-    if !can_mount().await {
-        let line = "SKIPPED a_full_disk_stops_puts_alone: no mount namespace for a small disk\n";
-        return io::stderr().write_all(line.as_bytes()).unwrap();
-    }
+#[ignore = "needs a mount namespace: `make test` runs it where that works"]
+async fn a_full_disk_stops_only_puts_and_the_node_recovers_by_itself_with_a_small_disk() {
     let (cluster, disk) = start().await;
     let client = cluster.client_of(2).await;
     let (files, process) = (client.bucket("default"), client.status().await.unwrap().process_id);
@@ -136,13 +132,3 @@ async fn until(holds: impl AsyncFn() -> bool) {
 }
 
 const NAMESPACE: [&str; 3] = ["unshare", "--mount", "--map-root-user"];
-
-async fn can_mount() -> bool {
-    let place = tempfile::tempdir().unwrap();
-    let mut probe = Command::new(NAMESPACE[0]);
-    probe.args(&NAMESPACE[1..]);
-    probe.args(["setpriv", "--pdeathsig", "KILL", "mount"]);
-    probe.args(["-t", "tmpfs", "-o", "size=1m", "cartwheel"]).arg(place.path());
-    let probe = probe.stderr(Stdio::null()).status().await;
-    probe.is_ok_and(|status| status.success())
-}

@@ -1,7 +1,6 @@
 //! A node that is started before its predecessor has ended, is stopped before it serves, or opens its ports slowly.
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::time::{Duration, Instant};
 
 use cartwheel_client::TcpConnect;
@@ -10,7 +9,6 @@ use tokio::time::sleep;
 
 use crate::cluster::{Cluster, directory};
 use crate::dev::{Dev, interrupt};
-use crate::failing_sync::can_inject;
 use crate::http::{address_of, send};
 use crate::ports;
 use crate::secure::eventually;
@@ -67,12 +65,14 @@ async fn a_dev_starts_right_after_one_that_was_killed() {
 
 /// `dev` and `LocalCluster` hand out all addresses of a node after the first reply on its client port.
 #[tokio::test]
-async fn all_ports_are_open_when_the_client_port_replies() {
+#[ignore = "needs strace: `make test` runs it where that works"]
+async fn all_ports_are_open_when_the_client_port_replies_with_strace() {
     assert_all_ports_are_open_after(async |cluster, _| cluster.serves(1).await).await;
 }
 
 #[tokio::test]
-async fn all_ports_are_open_when_the_node_is_ready() {
+#[ignore = "needs strace: `make test` runs it where that works"]
+async fn all_ports_are_open_when_the_node_is_ready_with_strace() {
     assert_all_ports_are_open_after(async |cluster, _| {
         probe_passes(&address_of(&cluster.endpoint(1)), "GET /health/ready").await;
     })
@@ -80,7 +80,8 @@ async fn all_ports_are_open_when_the_node_is_ready() {
 }
 
 #[tokio::test]
-async fn all_ports_are_open_when_the_probe_of_the_dynamodb_port_passes() {
+#[ignore = "needs strace: `make test` runs it where that works"]
+async fn all_ports_are_open_when_the_probe_of_the_dynamodb_port_passes_with_strace() {
     assert_all_ports_are_open_after(async |_, dynamodb| probe_passes(dynamodb, "GET /").await).await;
 }
 
@@ -92,9 +93,6 @@ async fn probe_passes(address: &str, line: &str) {
 
 /// Starts a single node in which each `bind` takes half a second. `wait` also gets the address of its DynamoDB port.
 async fn assert_all_ports_are_open_after(wait: impl AsyncFnOnce(&mut Cluster, &str)) {
-    if !can_inject().await {
-        return std::io::stderr().write_all(b"SKIPPED a test of a slow start: no strace\n").unwrap();
-    }
     let mut cluster = Cluster::planned_of(1);
     cluster.start_node_with(1, &["--bootstrap"]);
     cluster.serves(1).await;
