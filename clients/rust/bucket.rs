@@ -15,6 +15,7 @@ use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
 use crate::history::History;
+use crate::hook::Hook;
 use crate::list::List;
 use crate::map::Map;
 use crate::put::Put;
@@ -30,12 +31,20 @@ use crate::watch::Watch;
 pub struct Bucket {
     client: Client,
     name: Arc<str>,
+    hook: Option<Arc<dyn Hook>>,
 }
 
 impl Bucket {
     pub(crate) fn new(client: Client, name: &str) -> Self {
         let name = name.into();
-        Self { client, name }
+        Self { client, name, hook: None }
+    }
+
+    /// This bucket with a hook, for the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_hook(self, hook: Arc<dyn Hook>) -> Self {
+        Self { hook: Some(hook), ..self }
     }
 
     /// The name of the bucket.
@@ -59,7 +68,7 @@ impl Bucket {
     }
 
     pub(crate) fn target(&self) -> Target {
-        Target { shared: Arc::clone(self.client.shared()), bucket: Arc::clone(&self.name) }
+        Target { shared: Arc::clone(self.client.shared()), bucket: Arc::clone(&self.name), hook: self.hook.clone() }
     }
 
     /// Reads a key.

@@ -7,6 +7,7 @@ use cartwheel_wire::message::client::{Condition, Part, QuorumOptions};
 use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
+use crate::hook::{self, Call, Reply, Request};
 use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
 use crate::options::{awaited, exact_conditions, write_options};
@@ -70,13 +71,19 @@ impl Delete {
     }
 
     /// Sends the delete, like `.await` but without its allocation.
-    pub async fn send(self) -> Result<Written, Error> {
+    pub async fn send(mut self) -> Result<Written, Error> {
+        let ending = self.target.hook.as_ref().zip(self.context.as_ref()).map(|(hook, context)| {
+            let requests = vec![Request::Delete { key: &self.key, context, id: self.request_id }];
+            hook.begin(Call { requests, is_batch: false, options: &mut self.options, timeout: &mut self.timeout })
+        });
         let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
         let needs_no_read = matches!(self.condition, Some(Condition::Version(_) | Condition::Value(_)));
         if let Some(context) = self.context.or_else(|| needs_no_read.then(Context::default)) {
             // `true`: an earlier request may have used the caller's id.
             call.given = self.request_id.map(|id| (id, true));
-            return call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
+            let mut written = call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
+            hook::end(ending, std::slice::from_mut(&mut written), Reply::Written);
+            return written;
         }
         if self.request_id.is_some() {
             return Err(Error::IdWithoutContext);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cartwheel_wire::message::client::QuorumOptions;
 
 use crate::error::Error;
+use crate::hook::{self, Call, Reply, Request};
 use crate::key_call::KeyCall;
 use crate::object::{Context, Object};
 use crate::options::{awaited, read_options};
@@ -37,8 +38,14 @@ impl Get {
     }
 
     /// Sends the read, like `.await` but without its allocation.
-    pub async fn send(self) -> Result<Object, Error> {
+    pub async fn send(mut self) -> Result<Object, Error> {
+        let ending = self.target.hook.as_ref().map(|hook| {
+            let requests = vec![Request::Get { key: &self.key, context: &self.context }];
+            hook.begin(Call { requests, is_batch: false, options: &mut self.options, timeout: &mut self.timeout })
+        });
         let call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
-        Ok(call.get(self.context.to_bytes(), None).await?.into())
+        let mut object = call.get(self.context.to_bytes(), None).await.map(Object::from);
+        hook::end(ending, std::slice::from_mut(&mut object), Reply::Object);
+        object
     }
 }

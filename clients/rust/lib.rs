@@ -87,6 +87,8 @@ mod get;
 mod health;
 mod hedging;
 mod history;
+#[doc(hidden)]
+pub mod hook;
 mod key_call;
 mod list;
 mod lock;

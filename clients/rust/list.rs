@@ -9,6 +9,7 @@ use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 
 use crate::error::Error;
+use crate::hook::{self, Call, Reply, Request};
 use crate::shared::Target;
 
 /// A paged listing of a bucket's keys. Await [`page`](Self::page), or stream [`pages`](Self::pages).
@@ -67,9 +68,14 @@ impl List {
     pub async fn page(&self) -> Result<Page, Error> {
         let message =
             ListMessage { bucket: self.target.bucket.to_string(), cursor: self.cursor.clone(), limit: self.limit };
-        let time = self.target.time(self.timeout);
-        let listed = self.target.exchange().ask(&message, time).await?;
-        Ok(listed.into())
+        let mut timeout = self.timeout;
+        let ending = self.target.hook.as_ref().map(|hook| {
+            let requests = vec![Request::List { cursor: &self.cursor, limit: self.limit }];
+            hook.begin(Call { requests, is_batch: false, options: &mut Default::default(), timeout: &mut timeout })
+        });
+        let mut page = self.target.exchange().ask(&message, self.target.time(timeout)).await.map(Page::from);
+        hook::end(ending, std::slice::from_mut(&mut page), Reply::Page);
+        page
     }
 
     /// Streams the keys of all pages. A page that may lack keys ends the stream with [`Error::IncompleteListing`].

@@ -7,6 +7,7 @@ use cartwheel_wire::message::client::{Condition, Expiry, Operation, QuorumOption
 use cartwheel_wire::version::{Attributes, RequestId};
 
 use crate::error::Error;
+use crate::hook::{self, Call, Reply, Request};
 use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
 use crate::options::{attribute_options, awaited, exact_conditions, expiry_options, write_options};
@@ -120,7 +121,12 @@ impl Put {
     }
 
     /// Sends the put, like `.await` but without its allocation.
-    pub async fn send(self) -> Result<Written, Error> {
+    pub async fn send(mut self) -> Result<Written, Error> {
+        let ending = self.target.hook.as_ref().map(|hook| {
+            let (key, context, value, attributes) = (&self.key, &self.context, &self.value, &mut self.attributes);
+            let requests = vec![Request::Put { key, context, id: self.request_id, value, attributes }];
+            hook.begin(Call { requests, is_batch: false, options: &mut self.options, timeout: &mut self.timeout })
+        });
         let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
         call.given = self.request_id.map(|id| (id, !self.first_attempt));
         call.uses_any_node = self.uses_any_node;
@@ -130,7 +136,9 @@ impl Put {
             context: self.context.to_bytes(),
             condition: self.condition,
         };
-        Ok(call.put(Operation::Store(store), self.expiry).await?.0)
+        let mut written = call.put(Operation::Store(store), self.expiry).await.map(|(written, _)| written);
+        hook::end(ending, std::slice::from_mut(&mut written), Reply::Written);
+        written
     }
 }
 

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::follow::follow_names;
 use crate::follow::{Current, follow};
+use crate::hook::Hook;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 
@@ -58,6 +59,7 @@ impl Shared {
 pub struct Target {
     pub shared: Arc<Shared>,
     pub bucket: Arc<str>,
+    pub hook: Option<Arc<dyn Hook>>,
 }
 
 impl Target {

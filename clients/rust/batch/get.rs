@@ -8,7 +8,8 @@ use cartwheel_wire::message::client::{Get, GetBatch as GetBatchMessage, Got, Quo
 use super::Item;
 use crate::attempts::Effect;
 use crate::error::Error;
-use crate::object::Object;
+use crate::hook::{self, Call, Reply, Request};
+use crate::object::{Context, Object};
 use crate::options::{awaited, read_options};
 use crate::shared::Target;
 
@@ -59,7 +60,12 @@ impl GetBatch {
     }
 
     /// Sends the reads, like `.await`.
-    pub async fn send(self) -> Vec<Result<Object, Error>> {
+    pub async fn send(mut self) -> Vec<Result<Object, Error>> {
+        let ending = self.target.hook.as_ref().map(|hook| {
+            let context = &Context::default();
+            let requests = self.keys.iter().map(|key| Request::Get { key, context }).collect();
+            hook.begin(Call { requests, is_batch: true, options: &mut self.options, timeout: &mut self.timeout })
+        });
         let (name, options) = (&self.target.bucket, self.options);
         let items = self.keys.into_iter().map(|key| Get {
             bucket: name.to_string(),
@@ -69,6 +75,8 @@ impl GetBatch {
             part: None,
         });
         let time = self.target.time(self.timeout);
-        self.target.exchange().ask_batch(items.collect(), false, time).await
+        let mut objects = self.target.exchange().ask_batch(items.collect(), false, time).await;
+        hook::end(ending, &mut objects, Reply::Object);
+        objects
     }
 }

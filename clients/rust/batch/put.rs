@@ -10,6 +10,7 @@ use cartwheel_wire::version::{Attributes, RequestId, write_id};
 use super::Item;
 use crate::attempts::Effect;
 use crate::error::Error;
+use crate::hook::{self, Call, Reply, Request};
 use crate::object::{Context, Written};
 use crate::options::{attribute_options, awaited, write_options};
 use crate::put::boxed;
@@ -138,10 +139,19 @@ impl PutBatch {
     }
 
     /// Sends the puts, like `.await`.
-    pub async fn send(self) -> Vec<Result<Written, Error>> {
+    pub async fn send(mut self) -> Vec<Result<Written, Error>> {
+        let ending = self.target.hook.as_ref().map(|hook| {
+            let mut requests = Vec::new();
+            for PutItem { key, context, request_id, value, attributes, .. } in &mut self.items {
+                requests.push(Request::Put { key, context, id: *request_id, value, attributes });
+            }
+            hook.begin(Call { requests, is_batch: true, options: &mut self.options, timeout: &mut self.timeout })
+        });
         let repeated = self.items.iter().any(|item| item.request_id.is_some());
         let items = self.items.into_iter().map(|item| item.message(&self.target, self.options));
         let time = self.target.time(self.timeout);
-        self.target.exchange().ask_batch(items.collect(), repeated, time).await
+        let mut written = self.target.exchange().ask_batch(items.collect(), repeated, time).await;
+        hook::end(ending, &mut written, Reply::Written);
+        written
     }
 }

@@ -15,7 +15,7 @@ use super::copies::compare_copies;
 use super::dynamodb::audit_tables;
 use super::final_reads::final_reads;
 use super::histories::audit_histories;
-use super::recorded::{RecordedClient, RecordedGet};
+use super::recorded::{Purpose, RecordedClient, names};
 use crate::history::BucketKey;
 
 /// How often the auditor tries to read a key from all its owners before it says that it can't.
@@ -99,7 +99,7 @@ impl Auditor {
     async fn list(&self, node: u64, bucket: String) {
         let name = format!("auditor of the keys of {bucket}");
         let client = self.cluster.named(&name).observer([node]).await;
-        let Some(listed) = client.known(&bucket) else {
+        let Some(listed) = client.known(&bucket, Purpose::Audit) else {
             return;
         };
         let pages: Result<Vec<Page>, _> = listed.list().timeout(PATIENCE).pages().try_collect().await;
@@ -154,8 +154,8 @@ impl Auditor {
 
     /// The names of what a key holds, asked of all its owners.
     async fn read(&self, client: &RecordedClient, key: &BucketKey) -> Option<BTreeSet<String>> {
-        let get = of_all_owners(client, key)?;
-        get.names().await.ok().map(BTreeSet::from_iter)
+        let object = of_all_owners(client, key, Purpose::Audit)?.await.ok()?;
+        Some(BTreeSet::from_iter(names(&object)))
     }
 
     /// Counts what a node has done since it has started.
@@ -221,8 +221,8 @@ fn is_at_rest(shard: &ShardStatus) -> bool {
     shard.operations == 0 && shard.unwritten == 0
 }
 
-fn of_all_owners(client: &RecordedClient, key: &BucketKey) -> Option<RecordedGet> {
-    let get = client.known(&key.bucket)?.get(&*key.key);
+fn of_all_owners(client: &RecordedClient, key: &BucketKey, purpose: Purpose) -> Option<cartwheel_client::Get> {
+    let get = client.known(&key.bucket, purpose)?.get(&*key.key);
     Some(get.r(QuorumKind::All).strict().timeout(PATIENCE))
 }
 
@@ -232,9 +232,9 @@ pub async fn heal_always(auditor: Auditor) -> ClientResult {
     let healer = auditor.cluster.observer(1..=nodes).await;
     while !auditor.cluster.progress.is_audit_due() {
         for key in auditor.keys() {
-            if let Some(get) = of_all_owners(&healer, &key) {
+            if let Some(get) = of_all_owners(&healer, &key, Purpose::Healing) {
                 // Whether it could be read is not its concern.
-                let _ = get.before_hints_are_delivered().names().await;
+                let _ = get.await;
             }
         }
         auditor.cluster.sleep(ATTEMPT_EVERY).await;

@@ -52,10 +52,7 @@ pub(crate) use old_copy::{CLIENT_OF_COPY, use_old_copy};
 pub(crate) use operator::operate;
 pub(crate) use prober::probe;
 pub(crate) use races::race;
-pub use recorded::{
-    RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
-    RecordedPut, RecordedPutBatch,
-};
+pub use recorded::{RecordedBucket, RecordedClient};
 pub(crate) use recovery::accept_losses;
 pub use tail_latency::check_tail_latency;
 pub(crate) use typed_worker::TypedLoad;

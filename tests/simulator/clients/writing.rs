@@ -3,7 +3,7 @@
 use cartwheel_client::{DeleteItem, Error, PutItem, Written};
 
 use super::journal::PendingWrite;
-use super::recorded::{RecordedBucket, RecordedDelete, RecordedPut};
+use super::recorded::RecordedBucket;
 use super::worker::{Place, Worker};
 
 /// Once in so many times a put to a buffered bucket asks for a synced copy.
@@ -113,7 +113,7 @@ impl Worker {
     }
 }
 
-fn put(bucket: &RecordedBucket, draft: &PendingWrite) -> RecordedPut {
+fn put(bucket: &RecordedBucket, draft: &PendingWrite) -> cartwheel_client::Put {
     let put = bucket.put(&draft.key, draft.bytes()).context(&draft.context);
     let put = put.dw(u8::from(draft.synced));
     match draft.request {
@@ -123,7 +123,7 @@ fn put(bucket: &RecordedBucket, draft: &PendingWrite) -> RecordedPut {
     }
 }
 
-fn delete(bucket: &RecordedBucket, draft: &PendingWrite) -> RecordedDelete {
+fn delete(bucket: &RecordedBucket, draft: &PendingWrite) -> cartwheel_client::Delete {
     let delete = bucket.delete(&draft.key, &draft.context);
     match draft.request {
         None => delete,

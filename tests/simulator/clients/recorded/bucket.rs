@@ -1,13 +1,16 @@
-//! A bucket whose operations are recorded.
+//! A bucket whose operations are recorded: the requests of the real client that the checker can judge.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket as Policy;
-use cartwheel_client::{Bucket, Context, DeleteItem, PutItem, RequestId};
-
-use super::recorder::Recorder;
-use super::{
-    RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch,
+use cartwheel_client::{
+    Bucket, Client, Context, Delete, DeleteBatch, DeleteItem, Get, GetBatch, List, Put, PutBatch, PutItem, RequestId,
 };
+use send_wrapper::SendWrapper;
+
+use super::hook::{Purpose, Recording};
+use super::recorder::Recorder;
 
 /// A bucket whose operations are recorded.
 #[derive(Clone)]
@@ -17,15 +20,14 @@ pub struct RecordedBucket {
 }
 
 impl RecordedBucket {
-    pub(super) fn new(bucket: Bucket, recorder: Recorder) -> Self {
-        Self { bucket, recorder }
+    pub(super) fn new(client: &Client, recorder: Recorder, purpose: Purpose) -> Self {
+        let hook = Recording { recorder: SendWrapper::new(recorder.clone()), client: client.clone(), purpose };
+        Self { bucket: client.bucket(&recorder.policy.name).with_hook(Arc::new(hook)), recorder }
     }
 
     /// The same bucket, for somebody of another name.
     pub fn named(&self, client: impl Into<String>) -> Self {
-        let mut named = self.clone();
-        named.recorder.client = client.into();
-        named
+        Self::new(self.bucket.client(), Recorder { client: client.into(), ..self.recorder.clone() }, Purpose::Work)
     }
 
     /// Its policy.
@@ -38,52 +40,43 @@ impl RecordedBucket {
         self.recorder.happened(what);
     }
 
-    /// A new name for a write, which no other has.
+    /// A new id for a write. Writes of a key under one id are judged as attempts of one write.
     pub fn new_request_id(&self) -> RequestId {
         self.bucket.client().new_request_id()
     }
 
     /// Reads a key.
-    pub fn get(&self, key: impl AsRef<str>) -> RecordedGet {
-        let key = self.recorder.key(key.as_ref());
-        RecordedGet::new(self.bucket.get(&*key.key), key, self.recorder.clone())
+    pub fn get(&self, key: impl AsRef<str>) -> Get {
+        self.bucket.get(key.as_ref())
     }
 
-    /// Writes a value. Two puts of the same bytes are told apart: each has a name of its own
-    /// among the metadata, which reads don't show.
-    pub fn put(&self, key: impl AsRef<str>, value: impl Into<Bytes>) -> RecordedPut {
-        let (key, value) = (self.recorder.key(key.as_ref()), value.into());
-        let text = String::from_utf8_lossy(&value).chars().take(64).collect();
-        RecordedPut::new((self.bucket.put(&*key.key, value), self.new_request_id()), key, text, self.recorder.clone())
-    }
-
-    /// Reads several keys, each for itself.
-    pub fn get_batch<K: Into<String>>(&self, keys: impl IntoIterator<Item = K>) -> RecordedGetBatch {
-        let keys = keys.into_iter().map(Into::into);
-        RecordedGetBatch::new(self.bucket.clone(), keys.collect(), self.recorder.clone())
-    }
-
-    /// Writes several values, each for itself and told apart as those of single puts.
-    pub fn put_batch(&self, items: impl IntoIterator<Item = PutItem>) -> RecordedPutBatch {
-        let items = items.into_iter().collect();
-        RecordedPutBatch::new(self.bucket.clone(), items, self.recorder.clone())
-    }
-
-    /// Deletes from several keys, each for itself.
-    pub fn delete_batch<I: Into<DeleteItem>>(&self, items: impl IntoIterator<Item = I>) -> RecordedDeleteBatch {
-        let items = items.into_iter().map(Into::into);
-        RecordedDeleteBatch::new(self.bucket.clone(), items.collect(), self.recorder.clone())
-    }
-
-    /// Lists the keys.
-    pub fn list(&self) -> RecordedList {
-        RecordedList::new(self.bucket.list(), self.recorder.clone())
+    /// Writes a value.
+    pub fn put(&self, key: impl AsRef<str>, value: impl Into<Bytes>) -> Put {
+        self.bucket.put(key.as_ref(), value)
     }
 
     /// Deletes what the context covers.
-    pub fn delete(&self, key: impl AsRef<str>, context: impl Into<Context>) -> RecordedDelete {
-        let (key, context) = (self.recorder.key(key.as_ref()), context.into());
-        let delete = self.bucket.delete(&*key.key).context(&context);
-        RecordedDelete::new((delete, self.new_request_id()), key, context, self.recorder.clone())
+    pub fn delete(&self, key: impl AsRef<str>, context: impl Into<Context>) -> Delete {
+        self.bucket.delete(key.as_ref()).context(context)
+    }
+
+    /// Reads several keys, each for itself.
+    pub fn get_batch<K: Into<String>>(&self, keys: impl IntoIterator<Item = K>) -> GetBatch {
+        self.bucket.get_batch(keys.into_iter().map(K::into))
+    }
+
+    /// Writes several values, each for itself.
+    pub fn put_batch(&self, items: impl IntoIterator<Item = PutItem>) -> PutBatch {
+        self.bucket.put_batch(items)
+    }
+
+    /// Deletes from several keys, each for itself.
+    pub fn delete_batch<I: Into<DeleteItem>>(&self, items: impl IntoIterator<Item = I>) -> DeleteBatch {
+        self.bucket.delete_batch(items)
+    }
+
+    /// Lists the keys.
+    pub fn list(&self) -> List {
+        self.bucket.list()
     }
 }

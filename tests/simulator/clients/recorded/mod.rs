@@ -1,15 +1,11 @@
-//! The real client, whose operations are recorded in the history: as the client is used, so is
-//! this one.
+//! The real client, with a hook that records its operations in the history.
 
-mod batch;
 mod bucket;
-mod delete;
-mod get;
-mod list;
+mod hook;
+mod open_page;
 mod open_read;
 mod open_write;
 mod places;
-mod put;
 mod recorder;
 
 use std::sync::Arc;
@@ -17,12 +13,9 @@ use std::sync::Arc;
 use cartwheel::bucket::Bucket;
 use cartwheel_client::{Client, Error};
 
-pub use batch::{RecordedDeleteBatch, RecordedGetBatch, RecordedPutBatch};
 pub use bucket::RecordedBucket;
-pub use delete::RecordedDelete;
-pub use get::RecordedGet;
-pub use list::RecordedList;
-pub use put::RecordedPut;
+pub(super) use hook::Purpose;
+pub(super) use open_read::names;
 pub(crate) use recorder::Recorder;
 
 /// A client of a simulated cluster. What it reads and writes is recorded and judged.
@@ -39,7 +32,7 @@ impl RecordedClient {
 
     /// The bucket `default`, which every cluster has.
     pub fn bucket(&self) -> RecordedBucket {
-        self.opened(&self.recorder.policy)
+        self.opened(&self.recorder.policy, Purpose::Work)
     }
 
     /// Creates a bucket, or opens it if it exists with this very policy. All members must be up.
@@ -50,18 +43,17 @@ impl RecordedClient {
             recorder.trace.fail(format!("{created:?} was another"));
         }
         recorder.happened("a bucket that was created");
-        Ok(self.opened(&created))
+        Ok(self.opened(&created, Purpose::Work))
     }
 
     /// A bucket that somebody has opened.
-    pub(in crate::clients) fn known(&self, name: &str) -> Option<RecordedBucket> {
+    pub(in crate::clients) fn known(&self, name: &str, purpose: Purpose) -> Option<RecordedBucket> {
         let known = self.recorder.history.borrow().buckets.get(name).cloned();
-        known.map(|policy| self.opened(&policy))
+        known.map(|policy| self.opened(&policy, purpose))
     }
 
-    fn opened(&self, policy: &Arc<Bucket>) -> RecordedBucket {
-        let bucket = self.client.bucket(&policy.name);
-        RecordedBucket::new(bucket, self.recorder.of(policy))
+    fn opened(&self, policy: &Arc<Bucket>, purpose: Purpose) -> RecordedBucket {
+        RecordedBucket::new(&self.client, self.recorder.of(policy), purpose)
     }
 
     /// The client without the recording, for all else that it can do. A value that is put with it

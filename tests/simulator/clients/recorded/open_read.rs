@@ -88,7 +88,7 @@ impl Drop for OpenRead {
     }
 }
 /// The names of what was found, in order; one that is there twice is there twice.
-pub(super) fn names(object: &Object) -> Vec<String> {
+pub(in crate::clients) fn names(object: &Object) -> Vec<String> {
     let values = object.values.iter();
     let mut names: Vec<String> = values.map(|value| name_of(Some(&value.attributes), &value.bytes)).collect();
     names.sort_unstable();

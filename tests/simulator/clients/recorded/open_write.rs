@@ -18,6 +18,8 @@ pub(super) struct NewWrite<'a> {
     pub(super) seen: Seen,
     pub(super) asked: Asked,
     pub(super) strict: bool,
+    /// Whether its acknowledgement counts a synced copy, beside what its bucket promises.
+    pub(super) counts_synced: bool,
 }
 
 impl Recorder {
@@ -41,7 +43,7 @@ impl Recorder {
             ended: None,
             dot: None,
             stamp: None,
-            synced: self.policy.durability.is_synced(),
+            synced: self.policy.durability.is_synced() || write.counts_synced,
             once: false,
             strict: write.strict,
         });
@@ -56,11 +58,6 @@ pub(super) struct OpenWrite {
 }
 
 impl OpenWrite {
-    /// Notes whether an acknowledgement is to count a synced copy, beside what its bucket promises.
-    pub(super) fn counts_synced(&mut self, synced: bool) {
-        self.recorder.history.borrow_mut().writes[self.at].synced |= synced;
-    }
-
     /// It was answered, or failed. A client that has sent a later attempt ignores an answer to this
     /// one, and the context that it brings.
     pub(super) fn ended(&mut self, answer: &Result<Written, Error>) {

@@ -17,12 +17,7 @@ use crate::history::{Asked, BucketKey, ContextDigest, SharedHistory, Write};
 use crate::trace::{Trace, now};
 
 /// What a request may take unless it says otherwise, as the client has it.
-const PATIENCE: Duration = Duration::from_secs(5);
-
-/// What a request may take.
-pub(super) fn patience(timeout: Option<Duration>) -> Duration {
-    timeout.unwrap_or(PATIENCE)
-}
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Notes what one client does with one bucket.
 #[derive(Clone)]
@@ -58,15 +53,15 @@ impl Recorder {
     }
 
     /// A key of the bucket.
-    pub(super) fn key(&self, key: &str) -> BucketKey {
-        BucketKey::new(&self.policy.name, key)
+    pub(super) fn key(&self, key: &[u8]) -> BucketKey {
+        BucketKey::new(&self.policy.name, &String::from_utf8_lossy(key))
     }
 
     /// An operation begins now.
-    pub(super) fn ask(&self, timeout: Option<Duration>) -> Asked {
+    pub(super) fn ask(&self, patience: Duration) -> Asked {
         let mut history = self.history.borrow_mut();
         history.begun += 1;
-        Asked { number: history.begun, at: now(), patience: patience(timeout) }
+        Asked { number: history.begun, at: now(), patience }
     }
 
     /// The name of the value that an operation puts. The same value with the same context under a
@@ -193,26 +188,3 @@ pub(super) struct Seen {
     pub(super) stamp: Stamp,
     pub(super) context: Option<ContextDigest>,
 }
-
-/// Lets a request be awaited as it is.
-macro_rules! awaited {
-    ($request:ident => $output:ty) => {
-        impl std::future::IntoFuture for $request {
-            type Output = $output;
-            type IntoFuture = futures::future::LocalBoxFuture<'static, $output>;
-
-            fn into_future(self) -> Self::IntoFuture {
-                Box::pin(self.send())
-            }
-        }
-    };
-}
-
-/// Lets a request count owners only, if the run says so.
-macro_rules! as_strict {
-    ($request:expr, $recorder:expr) => {
-        if $recorder.is_strict() { $request.strict() } else { $request }
-    };
-}
-
-pub(super) use {as_strict, awaited};

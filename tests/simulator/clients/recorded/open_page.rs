@@ -1,80 +1,17 @@
-//! A listing that is recorded, page by page.
-
-use std::time::Duration;
+//! A page of a listing that is under way, and how it ends.
 
 use bytes::Bytes;
 use cartwheel::coordination::listing::CursorError;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::{self, Message};
-use cartwheel_client::{Error, List, Page};
-use futures::stream::{LocalBoxStream, StreamExt, try_unfold};
+use cartwheel_client::{Error, Page};
 
 use super::recorder::Recorder;
 use crate::cluster::secret;
 use crate::history::{self, Asked, Ended, Excerpt};
 
-/// A listing, page by page: await [`page`](Self::page), or take [`pages`](Self::pages).
-#[derive(Clone)]
-#[must_use = "nothing is listed until a page is awaited"]
-pub struct RecordedList {
-    list: List,
-    cursor: Bytes,
-    limit: u32,
-    timeout: Option<Duration>,
-    recorder: Recorder,
-}
-
-impl RecordedList {
-    pub(super) fn new(list: List, recorder: Recorder) -> Self {
-        Self { list, cursor: Bytes::new(), limit: LIST_LIMIT_MAX, timeout: None, recorder }
-    }
-
-    /// Begins where an earlier page ended: its `next`.
-    pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
-        self.cursor = cursor.into();
-        self
-    }
-
-    /// How many keys a page has at most.
-    pub fn limit(mut self, limit: u32) -> Self {
-        self.limit = limit;
-        self
-    }
-
-    /// How long each page may take, all attempts together.
-    pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
-        self
-    }
-
-    /// Reads one page.
-    pub async fn page(&self) -> Result<Page, Error> {
-        let asked = self.recorder.ask(self.timeout);
-        let mut page = self.recorder.page(&self.cursor, self.limit, asked);
-        let list = self.list.clone().cursor(self.cursor.clone());
-        let list = list.limit(self.limit).timeout(asked.patience);
-        let answer = list.page().await;
-        page.ended(&answer);
-        if answer.is_ok() && !self.cursor.is_empty() {
-            self.recorder.happened("a listing of several pages");
-        }
-        answer
-    }
-
-    /// All pages to the last, each read when it is asked for; an error ends the stream.
-    pub fn pages(self) -> LocalBoxStream<'static, Result<Page, Error>> {
-        try_unfold(Some(self), |list| async move {
-            let Some(list) = list else { return Ok(None) };
-            let page = list.page().await?;
-            let rest = page.next.clone().map(|next| list.cursor(next));
-            Ok(Some((page, rest)))
-        })
-        .boxed_local()
-    }
-}
-
 impl Recorder {
-    fn page(&self, cursor: &Bytes, limit: u32, asked: Asked) -> OpenPage {
+    pub(super) fn page(&self, cursor: &Bytes, limit: u32, asked: Asked) -> OpenPage {
         let mut history = self.history.borrow_mut();
         history.pages.push(history::Page {
             client: self.client.clone(),
@@ -86,19 +23,20 @@ impl Recorder {
             asked,
             ended: None,
         });
-        OpenPage { at: history.pages.len() - 1, recorder: self.clone() }
+        OpenPage { at: history.pages.len() - 1, has_cursor: !cursor.is_empty(), recorder: self.clone() }
     }
 }
 
 /// A page that is under way. Who drops it has gone away and will never know.
-struct OpenPage {
+pub(super) struct OpenPage {
     at: usize,
+    has_cursor: bool,
     recorder: Recorder,
 }
 
 impl OpenPage {
     /// It was answered, or failed.
-    fn ended(&mut self, answer: &Result<Page, Error>) {
+    pub(super) fn ended(&mut self, answer: &Result<Page, Error>) {
         let shown = answer.as_ref().ok().map(|page| self.excerpt(page));
         let page = self.end(shown);
         let what = match answer {
@@ -110,6 +48,9 @@ impl OpenPage {
             self.recorder.refused(message::client::List::KIND, error);
         }
         self.count(&page);
+        if answer.is_ok() && self.has_cursor {
+            self.recorder.happened("a listing of several pages");
+        }
     }
 
     fn excerpt(&self, page: &Page) -> Excerpt {
