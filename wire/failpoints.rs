@@ -29,60 +29,28 @@ macro_rules! planted_bugs {
 planted_bugs! {
     /// A replica acknowledges a record that is only queued for the store.
     AcknowledgeBeforeWrite,
-    /// A replica looks for a record in the store and ignores queued writes.
-    IgnoreQueuedWrites,
     /// A restarted shard issues dots under the origin that it used before the restart.
     ReuseAnOrigin,
     /// The committer reports a batch as synced without syncing the batch.
     SkipTheSync,
-    /// A merge keeps the local values of a record and drops their incoming siblings.
-    DropASibling,
     /// The last writer wins in a siblings bucket.
     LastWriterWins,
     /// A replica replies with a version that is not synced.
     ReplyBeforeSync,
-    /// A context is accepted for any key.
-    ContextOfAnotherKey,
     /// A retry loses its request id: a coordinator treats each attempt as a new write.
     IgnoreRequestId,
-    /// A restarted coordinator reuses the operation ids of its last incarnation.
-    ReuseOperationIds,
     /// A read replies before read repair has stored the returned values on W owners.
     ReplyBeforeReadRepair,
-    /// A replica replaces a corrupt record with any incoming record, and counts for the key's quorums again.
-    OverwriteCorruptRecord,
-    /// A corrupt record is never repaired.
-    SkipCorruptionRepair,
     /// A shard keeps its origin after finding a corrupt record, and so claims dots that the shard may have lost.
     KeepOriginOfLostDots,
-    /// An owner that is found stale after the reply to the client gets no repair.
-    SkipLateReadRepair,
-    /// A coordinator accepts requests without a limit on the number in flight.
-    SkipLoadShedding,
-    /// A node admits a second live process that has the same node id as a peer.
-    AdmitDuplicateNode,
     /// A last-writer-wins write is stamped by the clock alone, ignoring the stamp in the write's context.
     IgnoreContextStamp,
-    /// The lower stamp wins in a last-writer-wins bucket.
-    KeepTheLowerStamp,
-    /// Requests in flight to a peer take none of its credits.
-    TakeNoCredits,
-    /// Replica requests and forwarded requests share the credits of a peer.
-    ShareForwardCredits,
-    /// In a buffered bucket, a replica acknowledges a record that is only queued for the store.
-    AckQueuedBufferedWrite,
-    /// A buffered bucket syncs no replica to disk, even if a write sets `dw`.
-    IgnoreDw,
     /// A restarted replica keeps the queue of its last incarnation.
     KeepQueueAfterRestart,
     /// A session waits for ever for a client that died in the middle of a request.
     WaitForDeadClient,
     /// A listing asks one owner of each partition, whatever r is.
     ListOneOwner,
-    /// After a full page, a listing skips the rest of the partition in which the page ended.
-    SkipKeysAfterFullPage,
-    /// The outcomes of a batch are sent in the order of their arrival.
-    ReorderBatchReplies,
     /// A listing shows the keys of other buckets too.
     ListOtherBuckets,
     /// A page of a listing has one key more than its limit.
@@ -93,140 +61,54 @@ planted_bugs! {
     IgnoreClientTimeout,
     /// A client draws its request ids from a small range.
     CollideRequestIds,
-    /// A write drops the versions that its context covers and does not remember their dots.
-    DropSupersededDots,
     /// Losing values stay beside the winner in a last-writer-wins bucket.
     KeepLwwLosers,
-    /// A merge gives a new stamp to each version that is added to the record.
-    StampAMerge,
     /// A page of a listing starts with the last key of the page before.
     RepeatLastKeyOfPage,
-    /// A coordinator that recognizes a retried write replies at once, without waiting for a quorum.
-    AckRetryWithoutQuorum,
-    /// A delete gets no dot, so its reply has the same context as the preceding read.
-    IssueNoDotForDelete,
-    /// A merge drops the dedup ids of both records.
-    DropDedupIdsAtAMerge,
-    /// If a retried write has several dots, a merge keeps one dot and treats the other dots as superseded.
-    DropAliasesAtAMerge,
     /// A last-writer-wins delete is stamped like a put, ignoring the values that the delete's context covers.
     StampADeleteLikeAPut,
-    /// A conditional write checks only its coordinator's record.
-    CheckConditionWithoutARead,
     /// A replica acknowledges a hint that it has not recorded.
     AckUnstoredHint,
     /// An owner and its fallback count as two replicas for a quorum.
     CountAFallbackTwice,
-    /// A fallback counts for a quorum that requires owners.
-    CountAFallbackAsOwner,
     /// A fallback acknowledges a record without a hint for its owner.
     SkipFallbackHint,
-    /// A hint is removed although its record has changed since the delivery.
-    RemoveHintOfNewerRecord,
-    /// A fallback keeps its origin after handing off a record with dots of that origin.
-    KeepOriginAfterHandoff,
-    /// A member list drops removed members, and an outdated list brings them back.
-    DropMemberTombstone,
-    /// A restarted node delivers none of the hints that were recorded before the restart.
-    LoseHintsAtRestart,
-    /// A peer that was down once is never asked again.
-    NeverMarkPeerUp,
     /// A record is written without updating its Merkle tree leaf.
     SkipMerkleLeafUpdate,
     /// A reply's context has a later stamp than the value in the same reply.
     ReplyWithLaterStamp,
-    /// An anti-entropy exchange skips the last child of each tree node.
-    SkipLastMerkleChild,
     /// A node merges a peer's slice clock before receiving the peer's records.
     MergeClockBeforeRecords,
-    /// A node keeps the clock of a slice after losing a record of the slice.
-    KeepClockOfLostRecord,
-    /// A slice clock covers the node's own writes before any store has written them.
-    AdvanceClockBeforeWrite,
-    /// A node merges the slice clock of a peer that could not read all its records.
-    MergeClockOfUnreadable,
-    /// A tombstone is purged after a fixed time, even if an owner has not seen the delete.
-    PurgeTombstonesByTime,
     /// The floor of a slice omits an owner that is down.
     PurgeWithoutDownOwner,
     /// A node that has lost its data replies "not found" to reads.
     ReadBeforeRebuild,
     /// An origin is closed although a shard still issues dots under that origin.
     CloseOriginInUse,
-    /// An origin is closed while a fallback that may hold a write of that origin is down.
-    CloseOriginWithNodeDown,
-    /// Pruning removes the counters of superseded writes that other owners may still hold.
-    PruneAboveTheFloor,
     /// A store that was restored from an old copy replies to reads at once.
     TrustRestoredStore,
     /// Reads switch to the new owners of a slice before its transfer is complete.
     ReadBeforeTransfer,
     /// When n falls, the owners that stay copy nothing from the other old owners.
     ShrinkWithoutATransfer,
-    /// The first owner of the ring proposes, however remote its zone is.
-    ProposeInRingOrder,
-    /// A proposer prepares a round only once a write needs the round.
-    PrepareOnlyOnDemand,
-    /// An owner that can't fetch a relayed record from its relay does not ask the sender.
-    TrustTheRelay,
-    /// Tombstone GC does not wait for a node that has left the preference list of a slice.
-    ForgetFormerHolders,
-    /// While n changes, the owners of both epochs count by the quorum of the epoch that serves reads.
-    KeepQuorumAcrossReplicationChange,
     /// A node deletes records held for former owners, without first copying the records to the current owners.
     CleanUpWithoutHandoff,
     /// During a rebalance, a write skips the quorum of the old owners although the old owners still serve reads.
     SkipOldOwnerQuorum,
-    /// A replica counts for the quorum of an operation that began under an earlier layout.
-    CountReplyAcrossLayouts,
     /// A voter agrees to two layouts for one epoch.
     CommitTwice,
     /// A slice clock claims writes whose records the node has handed off and removed.
     KeepClockAfterHandoff,
-    /// An exchange treats records as purged when the peer has only left them out of its reply.
-    TreatOmittedAsPurged,
     /// A force-removed member is admitted when it comes back.
     AdmitForceRemovedNode,
-    /// Requests need a quorum of the old owners, force-removed ones included.
-    CountForceRemovedOwners,
     /// The consistency level `each` is met by a majority of all owners, regardless of their zones.
     CountZonesTogether,
     /// A superseded write leaves no dedup id, although retries of the write may still arrive.
     DropDedupIdsAtOnce,
     /// A replica stores a record that was in flight for too long, although the record's origin may be closed.
     IgnoreMaxWriteAge,
-    /// A node merges the peer's slice clock from the end of an exchange, instead of the clock from the start.
-    MergeClockOfExchangeEnd,
-    /// An exchange keeps a local value that the peer has already seen and superseded.
-    KeepSupersededValue,
     /// The scrub removes no dedup ids.
     KeepTheDedupIds,
-    /// An anti-entropy pull names a Merkle tree node together with that tree node's ancestor.
-    PullOverlappingNodes,
-    /// An anti-entropy pull ends after the first reply, although the reply has a cursor to further records.
-    IgnorePullCursor,
-    /// In a buffered bucket, a read's context omits the request ids of writes that were not retried.
-    OmitUnsyncedRequestIds,
-    /// A node does not send a rebuilding peer the records that are still queued for the store.
-    SkipQueueInRebuild,
-    /// A rebuilding node tells its peers that its store is empty, although records are queued for the store.
-    ReportEmptyDespiteQueue,
-    /// A rebuild waits for an owner that an operator has removed.
-    WaitForRemovedOwner,
-    /// Cleanup stops at an unreadable slice, and does not drain the remaining slices.
-    AbortCleanupAtBadSlice,
-    /// A put's context covers superseded dots of other clients, but not the values that those writes replaced.
-    CoverTheWritesOfOthers,
-    /// A coordinator accepts a forwarded write that was in flight for too long.
-    AcceptLateForward,
-    /// An old copy of a store serves reads at once, although another store has replaced the copy since.
-    TrustAReplacedStore,
-    /// A replica replies `Same` to every read that carries a Merkle leaf hash, even if the local hash differs.
-    ConfirmAnyLeaf,
-    /// A merge discards a version from a closed origin, but lets that version's history supersede a live value.
-    TrustAClosedOrigin,
-    /// A node takes the generation in its store, which may be an old copy, for confirmed.
-    TrustAStoredGeneration,
     /// A rolled-back store rejoins its cluster although one side has closed generations that the other side has used.
     AdmitAnOutdatedStore,
     /// An old copy of the only member of a layout rejoins the cluster that has grown since, with the registers that it
@@ -234,48 +116,20 @@ planted_bugs! {
     AdmitTheCopyOfASingleNode,
     /// The only member of a layout serves registers before it has heard from its seeds.
     ServeBeforeASeedReplies,
-    /// A node without peers closes generations without saving its current generation.
-    LoseGenerationAtRestart,
-    /// A merge keeps a deleted value of a closed generation, since a recent write in its record replaces a live value.
-    SpareAClosedGeneration,
-    /// A store that has lost its write-ahead logs keeps the slice clocks that cover the lost records.
-    KeepClocksWithoutLogs,
-    /// Later writes evict the dedup id of a retried write as if the write had not been retried.
-    EvictRetriedDedupIds,
-    /// The context of a read from a minority of the owners lacks the request ids of the returned values.
-    OmitIdsOfMinorityRead,
-    /// A layout change continues although its new owners were removed before their transfers completed.
-    RebalanceOntoDeadNodes,
-    /// A node takes puts and transfers however full its disk is.
-    IgnoreAFullDisk,
     /// An exhausted owner refuses every new version, also one that keeps the record's size, or that a get needs.
     RefuseEveryNewVersion,
-    /// A node keeps the dirty slices that no exchange will clear.
-    KeepStrandedDirtySlices,
     /// A coordinator stamps a write on arrival, ignoring the stamp from the client.
     StampOnArrival,
     /// A node stamps writes by its own clock although no majority of the members has verified that clock.
     TrustALoneClock,
-    /// A last-writer-wins put is acknowledged although a stored value has a later stamp.
-    AcknowledgeAnOutrankedPut,
-    /// An exchange continues after a layout change, and joins its clocks.
-    ExchangeAcrossLayouts,
-    /// A table is ingested although some of its keys have local records.
-    IngestOverNewerWrites,
     /// A former owner drops a slice whose records the owners' clocks don't cover.
     DropUncoveredSlice,
-    /// A bucket that is created again gets the id of the deleted bucket.
-    ReuseDeletedBucketId,
-    /// A write that was stamped before its bucket was truncated is applied to the emptied bucket.
-    AcceptTruncatedWrite,
     /// Expiry removes all versions of a record, also those without an expiry.
     ExpireConcurrentWrites,
     /// An index entry is written with a later batch than its record.
     IndexOutsideTheBatch,
     /// A remove covers later dots of the origins that it has observed.
     RemoveUnobservedAdds,
-    /// The versions of old origins are folded without their totals.
-    LoseFoldedIncrements,
     /// A user who may read a bucket may also write it.
     LetReadersWrite,
     /// A node accepts a peer's link without checking the name in the peer's certificate.
@@ -284,28 +138,18 @@ planted_bugs! {
     ServeAnyOrigin,
     /// A draining node tells a client that its requests in flight were not started.
     DrainWithoutWaiting,
-    /// An increment reports the total of its coordinator alone.
-    ReportLocalTotal,
-    /// The limit of a set is checked against the coordinator's record alone.
-    LimitTheLocalSet,
     /// The gateway replaces no value with a plain overwrite.
     ReplaceWithoutContext,
     /// A backup reads the owners before hinted handoff and anti-entropy have brought them every write.
     BackUpUnrepaired,
     /// The metadata does not keep the id of a deleted bucket, whose records become orphans.
     DropDeletedBucketIds,
-    /// An owner that lacks a counter begins a new window of expiry without asking the other owners.
-    RestartCounterExpiry,
     /// A delete of a counter covers only dots, so the next increment of a run brings the run's whole total back.
     DeleteCountersByDots,
-    /// A remove takes the adds that its coordinator has, and not only those that its client has observed.
-    ObserveAtEachAttempt,
     /// The median of the clocks counts as verified if a majority has replied, although the clocks disagree.
     VerifyByTheMidpoint,
     /// A delayed attempt of an operator's command is applied after its acknowledged retry.
     IgnoreCommandIds,
-    /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
-    CancelOutsidePaxos,
     /// An acceptor promises the same round to two proposers.
     PromiseTwice,
     /// A proposer builds on its own record of an earlier round.
@@ -346,26 +190,14 @@ planted_bugs! {
     TrustAStart,
     /// A new or truncated bucket takes its versions from rounds that began before the bucket.
     IgnoreTheRoundFloor,
-    /// A proposer without a verified time takes the round after its promise, however old that is.
-    SkipTheUnverifiedTime,
     /// A node's time stays verified although its monotonic clock has stood still.
     TrustTheTimeAfterASuspend,
-    /// A proposer ends the leases of its own round by the cluster time, which may step.
-    EndLeasesByTheClusterTime,
-    /// A proposer starts a lease by its own clock alone, which may have stood still.
-    StartLeasesByOneClock,
-    /// A quota refuses a write that keeps the size of its record, such as the renewal of a lock.
-    RefuseRenewalsOverQuota,
     /// The health verdicts count `local` and `each` as a majority of all owners.
     JudgeWithoutZones,
     /// A shard coordinates a key that a truncation has just moved to another shard.
     KeepTheShardAfterTruncation,
     /// The monitor finds no sick node and no slow link.
     RankAllPeersAlike,
-    /// An owner that can't reach the proposer preempts it, instead of relaying through another owner.
-    PreemptAcrossACutLink,
-    /// A shard starts all requests in the order of their arrival.
-    SkipTheFairQueue,
     /// The size of a bucket keeps the bytes of replaced values.
     CountReplacedValues,
     /// A merge consults no slice clock, and so keeps values whose tombstones are purged.
@@ -384,52 +216,18 @@ planted_bugs! {
     RecoverFromAMajority,
     /// A majority of a register's owners can be force-removed without `--accept-data-loss`.
     ForceRemoveAMajority,
-    /// A client accepts the nodes of any cluster, unless its caller has named the cluster.
-    ForgetTheCluster,
     /// A node admits the nodes of another cluster as its peers.
     AdmitAnotherCluster,
     /// A cursor passes a write that the log of its coordinator has missed.
     TrustTheFirstLog,
-    /// The event of a logged write comes from owners that have missed the write.
-    ReportWithoutTheWrite,
-    /// Tombstone GC ignores the retention of a feed.
-    PurgeWithinRetention,
-    /// A watch of a prefix loses the writes between two of its requests.
-    SkipPrefixBetweenPolls,
-    /// The cursor of a watch is accepted after a truncation.
-    KeepCursorAfterTruncate,
-    /// An expiry enters no change log.
-    ExpireInSilence,
-    /// The first owner's entry of an expiry covers the entries of the owners that get the expiry by repair.
-    ReportAnExpiryOnce,
-    /// The rewrite of a register's version enters the change log as a change.
-    ReportRewrites,
-    /// An owner logs that anti-entropy has dropped the tombstone of a register, which another owner has purged.
-    ReportAPurge,
-    /// A store without a fence has no tentative votes, so each get writes its register again.
-    RewriteUntilFenced,
     /// Both of the last two: the get of an event causes the next event.
     LetAWatchFeedItself,
     /// A cursor needs no proof for a change log whose store no member has.
     TrustUnknownLogs,
-    /// The witnesses of a cursor are only the positions that it has read, although its events may be newer.
-    WitnessTheReadPositions,
-    /// A new store does not learn the ends of its peers' change logs.
-    InheritNoLogEnds,
-    /// A longer retention makes cursors valid again whose tombstones are purged.
-    TrustARaisedRetention,
-    /// A feed that is turned on again after a rollback has the id of the feed that was undone.
-    ReuseFeedId,
     /// A retry of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
-    /// Every Redis command that writes needs a verified time.
-    DemandTimeForAllCommands,
-    /// A bucket gets the number of a Redis database while some node still serves another bucket under that number.
-    ReuseDatabaseAtOnce,
     /// A get joins a batch whose Accept was sent before the get began.
     JoinASentBatch,
-    /// A transfer is complete after an exchange with one old owner.
-    TransferFromOneOwner,
     /// A query takes the record of one owner, whatever the other owners have.
     QueryOneOwner,
     /// An owner leaves its tombstones out of its reply to a query, and a key that no reply has counts as absent.
@@ -446,10 +244,6 @@ planted_bugs! {
     ReserveOverAnIntent,
     /// The Redis port commits the result of commands on several keys without checking that these keys are unchanged.
     CommitAStaleRedisRun,
-    /// `EXEC` on several keys ignores a change of a watched key.
-    IgnoreWatchedKeys,
-    /// A proposer stores the writes of a script that it has stopped at a limit.
-    KeepAStoppedScript,
     /// The DynamoDB port gives each attempt of an SDK's call a request id of its own.
     IgnoreTheInvocationId,
     /// An SDK's retry runs although the item may have evicted the dedup entry of the first attempt.
@@ -462,30 +256,8 @@ planted_bugs! {
     SkipIndexSweep,
     /// A stale index entry is deleted even if it was written again meanwhile.
     RemoveAChangedIndexEntry,
-    /// An item expires although its table's time to live was disabled.
-    ExpireWithoutATimeToLive,
-    /// An owner takes the dedup history of a hot item for complete after a restart, or after missed records.
-    IgnoreDedupHistoryGap,
-    /// An owner does not backfill a dedup history from its peers.
-    SkipDedupBackfill,
-    /// An Accept lacks the outcomes that its batch has evicted from the record of an item.
-    SendNoEvictedOutcomes,
-    /// A proposer does not pull an outcome that it has not cached.
-    SkipOutcomePull,
-    /// An intent or an unfinished transaction record from a clock that was ahead stays until its due time.
-    SkipPostdatedIntents,
-    /// A change of the layout or the metadata is reported as refused, although members may have voted for it.
-    RefuseAnUndecidedChange,
     /// An SDK's retry of a table's change is validated against the table that its first attempt has left.
     RefuseARetriedTableChange,
-    /// A node refuses a new bucket by its own copy of the metadata, which may be outdated.
-    RefuseByOutdatedMetadata,
-    /// A commit that only changes zones is acknowledged, although Paxos has chosen another proposal.
-    CompareEpochsWithoutZones,
-    /// Requests are forwarded to an owner that reaches no other owner of their key.
-    WaitForAnIsolatedOwner,
-    /// A replication that is only staged, and needs a lost member, blocks the force-removal of that member.
-    RemoveByTheStagedReplication,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.
@@ -516,14 +288,8 @@ planted_bugs! {
     CompareOnlyVersions,
     /// The probe of the DynamoDB port counts no peer towards a quorum.
     ProbeWithoutPeers,
-    /// A proposer retries the requests of a truncated or deleted bucket until their timeout.
-    RetryInADeletedBucket,
     /// A node compares its delays only with those of its peers, also of the sick ones.
     JudgeOnlyByPeers,
-    /// The indexer's tables stay with a sick node.
-    KeepWorkAtASickNode,
-    /// A Redis transaction or script keeps its other writes if one command exceeds a limit.
-    KeepWritesBesideALimit,
     /// The retry of a committed transaction succeeds although its buckets were truncated or restored since.
     ReplayAcrossATruncation,
     /// A page of a global index lacks an item that has left the index key of its entry.
@@ -532,10 +298,6 @@ planted_bugs! {
     RemoveAMovedEntryAtOnce,
     /// A repair trusts the key logs, although their changes don't explain the difference of the Merkle leaves.
     TrustTheKeyLog,
-    /// A repair by key logs keeps the values whose tombstones the peer has purged.
-    KeepKeysThatThePeerLacks,
-    /// An incremental backup does not record that a key was deleted.
-    OmitDeletesFromADelta,
     /// A tombstone gets no entry in the index of tombstones.
     SkipTheTombstoneIndex,
     /// A node reports an erasure without waiting for the deletes that it has missed.

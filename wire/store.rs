@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::failpoints::{self, PlantedBug};
 use crate::node::{IncarnationId, StoreId};
 
 // Disk usage of a store, and the watermarks at which a node stops taking data.
@@ -88,7 +87,7 @@ impl DiskUsage {
 
     /// Returns `usage` if the disk is at `pressure` or fuller.
     pub fn reaches(usage: Option<Self>, pressure: DiskPressure) -> Option<Self> {
-        usage.filter(|usage| usage.pressure() >= pressure && !failpoints::is_planted(PlantedBug::IgnoreAFullDisk))
+        usage.filter(|usage| usage.pressure() >= pressure)
     }
 
     /// The bytes that transfers can add before the disk reaches the low watermark.

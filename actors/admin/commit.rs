@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::cluster::{CancelError, CommandId, check_readiness, check_staying_owners};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gossip::membership::PHI_DOWN;
 use cartwheel::gossip::membership::check_force_removal;
 use cartwheel::gossip::messages::clock::ClockQuery;
@@ -175,11 +174,6 @@ impl MetadataAdmin {
         ring.check_cancellable()?;
         self.vote_to_cancel(&ring).await?;
         let epoch = ring.layout().view().epoch;
-        if failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
-            && let Some(next) = ring.cancellation(epoch)?
-        {
-            let _ = layouts.ring_actor.send(Follow(ring.layout().state().next(next))).await;
-        }
         let ring = self
             .decide(self.deadlines(wait), |ring| ring.with_command(command, || Ok(ring.cancellation(epoch)?)))
             .await?;

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 
 use actix::Addr;
 use cartwheel::cluster::{Reports, check_guarantees};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gossip::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
     BucketSizes, Cluster, ClusterDescription, ClusterMember, JobKind, LayoutCommit, LayoutHistory, LayoutPlan,
@@ -250,7 +249,7 @@ pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
 
 /// The error for a change that members may have voted for. A refusal would promise that the change never takes effect.
 pub(super) fn undecided(error: RequestError) -> RequestError {
-    if error.is_ambiguous() || failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) {
+    if error.is_ambiguous() {
         return error;
     }
     match error {

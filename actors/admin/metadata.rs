@@ -145,7 +145,6 @@ impl MetadataAdmin {
         // come first, as for other commands: it would fail at once in a new cluster whose links are still opening.
         if let Err(refusal) = &revised
             && newer_metadata_may_allow(&bucket, refusal)
-            && !failpoints::is_planted(PlantedBug::RefuseByOutdatedMetadata)
         {
             if let Some(refreshed) = refreshed {
                 refreshed?;
@@ -388,9 +387,6 @@ impl MetadataAdmin {
 
     /// Makes sure that no node serves the former bucket of a Redis database: every node must save this layout.
     async fn retire_database(&self, ring: &Ring, number: u8) -> Result<(), RequestError> {
-        if failpoints::is_planted(PlantedBug::ReuseDatabaseAtOnce) {
-            return Ok(());
-        }
         let silent = self.push_to_all(ring).await;
         if silent.is_empty() {
             return Ok(());

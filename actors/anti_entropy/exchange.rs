@@ -87,9 +87,6 @@ impl Exchanges<'_> {
         };
         self.pull_differences(kind, peer, began_in, &mut exchange, &mut found).await?;
         found.unread = exchange.descent.unread();
-        if failpoints::is_planted(PlantedBug::MergeClockOfExchangeEnd) {
-            exchange = self.begin(peer, complete_as_of).await?;
-        }
         let exchanged = exchange.finish();
         self.join_clocks(&exchanged.complete, &exchanged.own_origins);
         Ok((found, exchanged))
@@ -215,8 +212,7 @@ impl Exchanges<'_> {
     /// this node lacks. A rebuild must not wait for the exchange either.
     pub(super) fn check_conditions(self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
-        let has_changed = now != view && !failpoints::is_planted(PlantedBug::ExchangeAcrossLayouts);
-        if has_changed || is_rebuilding && !was_rebuilding {
+        if now != view || is_rebuilding && !was_rebuilding {
             return Err(ExchangeError::Outdated);
         }
         Ok(())

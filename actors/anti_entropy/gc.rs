@@ -12,7 +12,6 @@ use actix::{
 use cartwheel::anti_entropy::gc::{Collector, KeptTombstone};
 use cartwheel::anti_entropy::repair::Exchanged;
 use cartwheel::background::{Delivered, StepReport};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
 use cartwheel::message::client::{JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait};
 use cartwheel::node::NodeId;
@@ -127,9 +126,7 @@ impl Handler<ExchangeEnded> for GcActor {
             if let Some(generation) = round.next_generation {
                 self.node.rebuild.begin_generation(generation);
                 // A single node has no exchange that would save the generation.
-                if !failpoints::is_planted(PlantedBug::LoseGenerationAtRestart) {
-                    post(&self.node.ring_actor, SaveStoreState);
-                }
+                post(&self.node.ring_actor, SaveStoreState);
             }
         }
         self.report_wait();

@@ -9,7 +9,6 @@ use cartwheel::anti_entropy::merkle::{KEY_LOG_BLOCK_LEN, RecentChanges, leaf_of}
 use cartwheel::anti_entropy::messages::{KeysPull, KeysPulled};
 use cartwheel::anti_entropy::repair::{Exchange, ExchangeStats, PullError};
 use cartwheel::background::{ClientLoad, RemoteLoad, StepReport};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{JobKind, KeyLogPage, KeyLogRead, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::store::{RangeRead, SliceId, StoredKey};
@@ -183,7 +182,7 @@ impl KeyPulls<'_> {
         let failed = |cause| RequestError::StoreFailed { node: self.0.node, cause };
         let own = Record::decode(&own).map_err(|error| failed(error.to_string()))?;
         let theirs = exchange.clock(key.slice());
-        Ok(own.dots().any(|dot| theirs.covers(dot)) && !failpoints::is_planted(PlantedBug::KeepKeysThatThePeerLacks))
+        Ok(own.dots().any(|dot| theirs.covers(dot)))
     }
 }
 

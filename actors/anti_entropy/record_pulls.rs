@@ -7,7 +7,6 @@ use cartwheel::anti_entropy::repair::{
     Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply,
 };
 use cartwheel::background::{ClientLoad, Delivered, RemoteLoad, StepReport};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::LEAF_PART_RECORDS;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::node::NodeId;
@@ -53,8 +52,7 @@ impl Pulled {
 
     /// Whether this node now has every record that the peer had.
     pub(super) fn is_complete(&self) -> bool {
-        let ignores = failpoints::is_planted(PlantedBug::MergeClockOfUnreadable);
-        (self.is_whole || ignores) && self.has_stored_all()
+        self.is_whole && self.has_stored_all()
     }
 
     /// Whether this node has stored every record that the peer could read.

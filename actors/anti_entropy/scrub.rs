@@ -10,7 +10,6 @@ use cartwheel::admission::usage::LargestKeys;
 use cartwheel::anti_entropy::repair::{Scrub, Scrubbed};
 use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
 use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
@@ -154,7 +153,7 @@ async fn resolve_postdated(node: &NodeContext, scrubbed: &Scrubbed) {
         return;
     };
     // A restore ends by comparing the stored records with its backup.
-    if node.ring().restoring().is_some() || failpoints::is_planted(PlantedBug::SkipPostdatedIntents) {
+    if node.ring().restoring().is_some() {
         return;
     }
     let records = LocalRecords(node);

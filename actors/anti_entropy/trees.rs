@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cartwheel::anti_entropy::merkle::{Sum, TreeNode};
 use cartwheel::anti_entropy::messages::{SliceClocksRead, TreeChildrenRead, TreeRoots, TreeRootsRead};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::shard_of;
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::message::client::RequestError;
@@ -35,7 +34,7 @@ impl Trees<'_> {
         if let Some(complete) = request.complete_as_of {
             self.remove_dirty_slices(owner, complete).await?;
         }
-        if request.age.is_none() && !failpoints::is_planted(PlantedBug::SkipQueueInRebuild) {
+        if request.age.is_none() {
             self.write_queued().await?;
         }
         let (origins_digest, ring) = (self.origins_digest(), self.0.ring());

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::consensus::messages::register::{DedupHistoryPage, DedupHistoryPull, EvictedOutcome, OutcomePull};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
@@ -48,7 +47,7 @@ async fn run_backfill(node: &NodeContext, backfill: Backfill) {
     loop {
         let changed = node.shards.ring.changed();
         let has_tables = node.ring().buckets().any(|bucket| bucket.table.is_some());
-        if !has_tables || failpoints::is_planted(PlantedBug::SkipDedupBackfill) {
+        if !has_tables {
             if had_tables && backfill == Backfill::Outcomes {
                 // The last table is gone, so free all outcomes. An error means a restart, which has freed them too.
                 let _ = expire_outcomes(node, WallTime(u64::MAX)).await;
@@ -89,9 +88,6 @@ async fn expire_outcomes(node: &NodeContext, oldest: WallTime) -> Result<Vec<Out
 
 async fn backfill_outcomes(node: &NodeContext, oldest: WallTime) -> Result<(), RequestError> {
     let pulls = expire_outcomes(node, oldest).await?;
-    if failpoints::is_planted(PlantedBug::SkipOutcomePull) {
-        return Ok(());
-    }
     let mut backfills = stream::iter(pulls).map(|pull| backfill_outcome(node, pull)).buffer_unordered(OUTCOMES_AT_ONCE);
     while let Some(result) = backfills.next().await {
         result?;

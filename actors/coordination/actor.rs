@@ -655,6 +655,6 @@ pub struct StartNumbers(AtomicU32);
 
 impl StartNumbers {
     pub fn next(&self) -> u32 {
-        if failpoints::is_planted(PlantedBug::ReuseOperationIds) { 0 } else { self.0.fetch_add(1, Ordering::Relaxed) }
+        self.0.fetch_add(1, Ordering::Relaxed)
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::messages::{ChangesRead, FeedId, Wanted};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -20,9 +19,6 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub async fn inherit_log_ends(node: Arc<NodeContext>) {
-    if failpoints::is_planted(PlantedBug::InheritNoLogEnds) {
-        return;
-    }
     // The view in which each peer has last replied.
     let mut inherited: BTreeMap<NodeId, View> = BTreeMap::new();
     loop {

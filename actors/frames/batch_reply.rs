@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, LONG_REPLY_LEN};
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::{Kind, encode};
@@ -87,11 +86,6 @@ impl BatchReply {
         {
             let mut slots = self.slots();
             let outcome = slots.unless_too_large(outcome, reserved);
-            let slot = if failpoints::is_planted(PlantedBug::ReorderBatchReplies) {
-                slots.outcomes.len() - slots.missing
-            } else {
-                slot
-            };
             slots.outcomes[slot] = Some(outcome);
             slots.missing -= 1;
         }

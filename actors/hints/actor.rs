@@ -17,7 +17,6 @@ use std::time::Duration;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, Supervised, WrapFuture};
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, JobProgress, RemoteLoad};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::hints::{HintCounts, HintQuota, HintScan, HintStats};
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::node::NodeId;
@@ -229,9 +228,6 @@ impl FormerMembers<'_> {
 /// Clears the dirty slices that no exchange will clear: this node no longer shares the slice with the owner, or its clock
 /// has gone back behind the time of the mark. Dirty slices only inform operators, so no repair depends on them.
 async fn clear_stranded_dirty_slices(node: &NodeContext) -> Result<(), RequestError> {
-    if failpoints::is_planted(PlantedBug::KeepStrandedDirtySlices) {
-        return Ok(());
-    }
     for owner in node.published.hint_stats.current().dirty_owners() {
         let marks = node.reader.read(dirty_slices_of(owner)).await?.entries;
         let shared = node.ring().slices_of(node.node, owner);

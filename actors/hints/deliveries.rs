@@ -7,13 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, StepReport};
 use cartwheel::coordination::{Known, Missed};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::{Message, decode};
 use cartwheel::node::NodeId;
 use cartwheel::replica::messages::{HintPull, HintsPulled};
-use cartwheel::store::{Family, HintKey, Range, hint_recorded, successor};
+use cartwheel::store::{Family, HintKey, Range, successor};
 use futures::future::join_all;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -54,8 +53,7 @@ impl Deliveries<'_> {
         let at_once = permit.grant.concurrency;
         let page = range(owner, &after, TURNS_PER_PULL * usize::from(at_once));
         let read = self.0.reader.read(page).await?;
-        let hints = read.entries.iter().filter(|(_, value)| !self.forgets(value));
-        let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
+        let hints = read.entries.iter().filter_map(|(key, _)| HintKey::parse(key).ok());
         let hints = Vec::from_iter(hints);
         // Fetch the owners' clocks only for a backlog of several pages: they cost a round trip and a few kilobytes.
         let known = if read.whole && after.is_empty() { None } else { self.known_in_remote_zones(&hints).await };
@@ -112,16 +110,6 @@ impl Deliveries<'_> {
             report.bytes += bytes.unwrap_or(0);
         }
         report
-    }
-
-    /// Whether a planted bug hides this hint because the hint was stored before the node started.
-    fn forgets(self, value: &[u8]) -> bool {
-        if !failpoints::is_planted(PlantedBug::LoseHintsAtRestart) {
-            return false;
-        }
-        let (clock, recorded) = (&self.0.shards.clock, hint_recorded(value));
-        let age_ms = clock.now().as_micros() / 1000;
-        recorded.is_none_or(|recorded| recorded.0 + age_ms < clock.wall().0)
     }
 
     /// Delivers one hinted record. Returns the record's size if the owner has stored the record.

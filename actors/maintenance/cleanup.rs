@@ -13,7 +13,6 @@ use cartwheel::anti_entropy::merkle::Sum;
 use cartwheel::anti_entropy::transfer::{Cleanup, DropProof};
 use cartwheel::background::{Delivered, JobProgress};
 use cartwheel::coordination::Known;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::replica::BulkStep;
@@ -88,9 +87,6 @@ impl CleanupJob<'_> {
             let common = common_clock(slice, ring.placement(slice).owners(), &known.clocks);
             all += match self.drop_or_drain(slice, &known, common).await {
                 Ok(drained) => drained,
-                Err(error) if failpoints::is_planted(PlantedBug::AbortCleanupAtBadSlice) => {
-                    return Err(error);
-                }
                 // A damaged slice must not block the other slices.
                 Err(error) => {
                     tracing::warn!(%error, "cleanup could not read a slice");

@@ -147,7 +147,7 @@ impl StoreRebuild {
     /// Records that the store is no longer empty. Called when a record is queued, before a peer gets the record.
     pub fn note_queued(&self) {
         // All shards share the flag, so check it first to avoid repeated writes.
-        if !self.has_records.load(Ordering::Relaxed) && !failpoints::is_planted(PlantedBug::ReportEmptyDespiteQueue) {
+        if !self.has_records.load(Ordering::Relaxed) {
             self.has_records.store(true, Ordering::Relaxed);
         }
     }
@@ -214,9 +214,6 @@ impl StoreRebuild {
 
     /// Records the force-removed members, so that a rebuild does not wait for those members.
     pub fn note_removed(&self, list: &MemberList) {
-        if failpoints::is_planted(PlantedBug::WaitForRemovedOwner) {
-            return;
-        }
         let nodes = list.iter().map(|member| member.node);
         self.completeness.lock().progress.removed = nodes.filter(|node| list.is_lost(*node)).collect();
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::node::NodeId;
 use cartwheel::replica::messages::RelayedRecords;
 use futures::future::join_all;
@@ -37,9 +36,6 @@ async fn fetch(services: &Services, sender: NodeId, relay: NodeId, mut wanted: V
         let request =
             RelayedRecords { sender, numbers: wanted.iter().map(|(reference, _)| reference.number).collect() };
         let fetched = if source == sender {
-            if failpoints::is_planted(PlantedBug::TrustTheRelay) {
-                return;
-            }
             services.peers.call(sender, request).await
         } else if services.shards.monitor.ranking.read().is_healthy(relay) {
             services.peers.call_within(relay, request, RELAY_WAIT + RELAY_WAIT / 4).await

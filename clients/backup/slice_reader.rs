@@ -7,7 +7,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use cartwheel::anti_entropy::merkle::{Fingerprint, LEAVES, RecentChanges, Sum, leaf_of};
 use cartwheel::anti_entropy::transfer::Page;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
 use cartwheel::limits::{KEYS_PER_READ_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::{KeyLogRead, SliceLeaves, SliceRead};
@@ -236,8 +235,7 @@ impl SliceReader<'_> {
             // Falsify the sum, so that the next backup reads the leaf again and learns whether it still has intents.
             sum.add(Fingerprint::of(key.hash(), Digest([0; 16])));
         }
-        let keeps_deletes =
-            reading.coverage == Coverage::Keys && !failpoints::is_planted(PlantedBug::OmitDeletesFromADelta);
+        let keeps_deletes = reading.coverage == Coverage::Keys;
         let kept = match record {
             Some(record) if !Record::is_tombstone_unchecked(&record).map_err(of_owner)? => {
                 Record::without_replies(record).map_err(of_owner)?

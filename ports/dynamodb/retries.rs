@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use cartwheel::coordination::retries::{Idempotency, RetryOverride, RetryPolicy, RetryRule};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ErrorKind, RequestError};
 
 pub const POLICY: RetryPolicy =
@@ -40,7 +39,7 @@ pub fn of_command(error: &RequestError) -> RetryRule {
     if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::FixRequest) {
         return (Idempotency::Deduplicated, RetryOverride::Definite);
     }
-    if failpoints::is_planted(PlantedBug::RefuseAnUndecidedChange) { of_read(error) } else { of_write(error) }
+    of_write(error)
 }
 
 fn exception(error: &RequestError) -> RetryOverride {

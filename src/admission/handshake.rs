@@ -170,7 +170,6 @@ pub enum Admission {
 /// link to that address is up.
 pub fn admission(arriving: IncarnationId, at_address: Option<IncarnationId>) -> Admission {
     match at_address {
-        _ if failpoints::is_planted(PlantedBug::AdmitDuplicateNode) => Admission::Admit,
         Some(other) if other != arriving => Admission::ProbeCurrent,
         _ => Admission::Admit,
     }

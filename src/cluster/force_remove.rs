@@ -1,7 +1,6 @@
 //! The layout with which the survivors continue after a majority of the members is permanently lost.
 
 use super::{PlanError, StageError};
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -111,7 +110,7 @@ impl Ring {
         if self.is_cancelled_by(next) {
             return Voters::majority(former, BTreeSet::new());
         }
-        if self.check_cancellable().is_err() || failpoints::is_planted(PlantedBug::CancelOutsidePaxos) {
+        if self.check_cancellable().is_err() {
             former.clear();
         }
         let nodes: Vec<NodeId> = nodes.collect();

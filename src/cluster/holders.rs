@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::membership::{MemberList, neighbours};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -19,7 +18,6 @@ impl Ring {
             let released = published.and_then(|own| own.profile.released_epoch);
             // Ignore a release from an epoch that this node lacks: the member may have rejoined the list in that epoch.
             !released.is_some_and(|released| (former.since..=epoch.number).contains(&released))
-                && !failpoints::is_planted(PlantedBug::ForgetFormerHolders)
         })
     }
 

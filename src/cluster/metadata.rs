@@ -294,9 +294,6 @@ impl Ring {
 
     /// A random id that no bucket has or had. Its `BucketId::bit` is the one that the fewest buckets use.
     pub(super) fn fresh_id(&self, bucket: &Bucket, entropy: &mut dyn Entropy) -> BucketId {
-        if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::ReuseDeletedBucketId)) {
-            return id;
-        }
         // A deleted bucket's bit stays in leaves that have other records.
         let deleted = self.layout.state().epoch.metadata.deleted.iter().copied();
         let ids: Vec<_> = self.buckets().flat_map(|bucket| [bucket.id; 2]).chain(deleted.rev().take(16)).collect();
@@ -339,9 +336,6 @@ fn revise_feed(
     };
     if !bucket.has_feed() {
         feed.nonce = entropy.next_u64();
-        if failpoints::is_planted(PlantedBug::ReuseFeedId) {
-            feed.nonce = metadata.revision.into();
-        }
     } else if next.feed_retention_ms > bucket.feed_retention_ms {
         let retention = u32::try_from(bucket.feed_retention_ms / 1000).unwrap_or(u32::MAX);
         // The clocks may have been ahead at an earlier change.

@@ -228,7 +228,7 @@ impl Ring {
         // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.
         let is_no_better =
             moved.gaining().all(|node| !is_missing(&node)) || moved.from.iter().all(|node| reports.lost.contains(node));
-        if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::RebalanceOntoDeadNodes) {
+        if has_quorum || is_no_better {
             return Vec::new();
         }
         missing

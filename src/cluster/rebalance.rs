@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::anti_entropy::repair::Exchanged;
 use crate::cluster::Move;
 use crate::consensus::register::{Fenced, Stage};
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::membership::MemberList;
 use crate::message::hello::RebuildState;
 use crate::node::NodeId;
@@ -127,9 +126,6 @@ impl Rebalance {
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
         // `Some(true)`: the owner could read all its records.
         let whole = moved.from.iter().filter(|owner| merged(owner) == Some(true));
-        if failpoints::is_planted(PlantedBug::TransferFromOneOwner) {
-            return whole.count() > 0;
-        }
         let w = ring.least_w(moved.slice, &moved.from, moved.from_n);
         let mut from = moved.from.iter();
         let all = from.all(|owner| list.is_lost(*owner) || merged(owner).is_some());

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bucket::{Bucket, BucketError, is_of_nodes};
-use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::{Keyspace, Replication};
 use crate::limits::N_DEFAULT;
 use crate::message::client::{
@@ -145,9 +144,6 @@ impl Ring {
     /// Checks that the members that a force-removal leaves suffice for each keyspace's committed or staged replication.
     /// Unstaging a replication needs Paxos, which may have no quorum until the lost member is force-removed.
     pub(super) fn check_survivors(&self, survivors: &[Candidate]) -> Result<(), TooFewMembers> {
-        if failpoints::is_planted(PlantedBug::RemoveByTheStagedReplication) {
-            return self.check_members(survivors);
-        }
         let epoch = &self.layout.state().epoch;
         for bucket in self.buckets() {
             if self.check_replicas(bucket, &epoch.next_replication(bucket.keyspace()), survivors).is_err() {

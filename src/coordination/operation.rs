@@ -10,7 +10,6 @@ use super::hinting::Hinting;
 use super::read::Read;
 use super::step::{Common, Step};
 use super::write::Write;
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::LATE_AFTER;
 use crate::node::NodeId;
 use crate::replica::{RecordReply, ReplicaReply};
@@ -136,7 +135,7 @@ impl State {
         }
         let repairs = matches!(self, Self::CorruptRepair(_));
         let corrupt = !step.common.corrupt.is_empty();
-        if corrupt && !repairs && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair) {
+        if corrupt && !repairs {
             *self = Self::CorruptRepair(Box::new(CorruptRepair::start(step)));
         }
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::{Away, Class, Detector, DetectorOptions};
 use crate::limits::{FORWARD_CREDIT_BYTES, FORWARD_CREDITS, REPLICA_CREDIT_BYTES, REPLICA_CREDITS};
 use crate::node::NodeId;
@@ -86,9 +85,6 @@ impl Peers {
             checked => checked?,
         }
         free?;
-        if failpoints::is_planted(PlantedBug::TakeNoCredits) {
-            return Ok(());
-        }
         let credits = self.credits.entry(node).or_default();
         credits.replica += 1;
         credits.replica_bytes += bytes;
@@ -152,25 +148,12 @@ impl PeerCredits {
     }
 
     fn check_replica(&self) -> Result<(), NoCredit> {
-        if failpoints::is_planted(PlantedBug::ShareForwardCredits) {
-            return self.check_shared();
-        }
         let free = self.replica < REPLICA_CREDITS && self.replica_bytes < REPLICA_CREDIT_BYTES;
         if free { Ok(()) } else { Err(NoCredit::Spent) }
     }
 
     fn check_forward(&self) -> Result<(), NoCredit> {
-        if failpoints::is_planted(PlantedBug::ShareForwardCredits) {
-            return self.check_shared();
-        }
         let free = self.forward < FORWARD_CREDITS && self.forward_bytes < FORWARD_CREDIT_BYTES;
-        if free { Ok(()) } else { Err(NoCredit::Spent) }
-    }
-
-    /// Checks the credits as if replica requests and forwarded requests shared them.
-    fn check_shared(&self) -> Result<(), NoCredit> {
-        let bytes = self.replica_bytes + self.forward_bytes;
-        let free = self.in_flight() < REPLICA_CREDITS && bytes < REPLICA_CREDIT_BYTES;
         if free { Ok(()) } else { Err(NoCredit::Spent) }
     }
 }

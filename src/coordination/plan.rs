@@ -267,9 +267,6 @@ impl<C> Coordinator<C> {
             return open(&get.context).map(Work::Read);
         }
         let write = client_write(request, &target.bucket, (wall, time), open)?;
-        if failpoints::is_planted(PlantedBug::CheckConditionWithoutARead) {
-            return Ok(Work::Write(Box::new(write)));
-        }
         if write.condition().is_some() {
             return Ok(Work::ReadFirst(Box::new(write)));
         }
@@ -288,11 +285,7 @@ pub fn time_to_answer(remaining: Duration) -> Duration {
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
-    if offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::AcceptLateForward) {
-        Err(RequestError::ClockOff { offset_ms, limit_ms })
-    } else {
-        Ok(())
-    }
+    if offset_ms > limit_ms { Err(RequestError::ClockOff { offset_ms, limit_ms }) } else { Ok(()) }
 }
 
 impl<C> Coordinator<C> {

@@ -196,7 +196,6 @@ impl<C> Coordinator<C> {
     /// delayed attempt whose retry the truncation has deleted. A client that still waits stamps the write again.
     fn age_max(&self, bucket: BucketId, now: Moment) -> Duration {
         let emptied = self.ring.emptied_at(bucket);
-        let emptied = emptied.filter(|_| !failpoints::is_planted(PlantedBug::AcceptTruncatedWrite));
         let bucket_age = emptied.map_or(Duration::MAX, |at| now.since(at) + STAMP_ROUNDING);
         self.options.attempt_age_max.min(bucket_age)
     }

@@ -427,8 +427,7 @@ impl Read {
     /// Repairs the owners that lack versions which arrived in late replies. No client waits for this repair.
     fn repair_late<C>(&mut self, step: &mut Step<'_, C>) {
         let rule = step.common.target.bucket.conflict;
-        let dropped = !failpoints::repairs_reads() || failpoints::is_planted(PlantedBug::SkipLateReadRepair);
-        if dropped || !self.merge.has_news() || self.merge.update(rule) == Verdict::Agreed {
+        if !failpoints::repairs_reads() || !self.merge.has_news() || self.merge.update(rule) == Verdict::Agreed {
             return;
         }
         ReadRepair::send_late(&mut self.merge, step);

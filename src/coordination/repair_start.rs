@@ -9,7 +9,6 @@ use super::corrupt_repair::CorruptRepair;
 use super::machine::Coordinator;
 use super::operation::State;
 use super::step::{Common, Effect};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::OPERATIONS_MAX;
 use crate::message::Message;
 use crate::message::client::{Get, RequestError};
@@ -41,7 +40,7 @@ impl<C> Coordinator<C> {
     ) {
         target.placement = self.ring.placement(target.stored.slice());
         let place = target.owners().iter().position(|owner| *owner == corrupt);
-        let can_start = self.operations() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair);
+        let can_start = self.operations() < OPERATIONS_MAX;
         let Some(place) = place.filter(|_| can_start) else {
             // The next exchange or scrub finds the corrupt record again, if its node still owns the key.
             return effects.extend(client.map(|client| Effect::Reply(client, Err(RequestError::overloaded()))));

@@ -15,7 +15,6 @@ use crate::bucket::BucketDurability;
 use crate::consensus::messages::register::AcceptorItem;
 use crate::coordination::transaction::UnresolvedTransaction;
 use crate::counters::CoordinatorCounters;
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::{Concern, LATE_AFTER};
 use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
@@ -140,9 +139,7 @@ impl<C> Common<C> {
     fn durability(&self) -> Durability {
         match self.target.bucket.durability {
             BucketDurability::Synced => Durability::Synced,
-            BucketDurability::Buffered if self.quorum.dw > 0 && !failpoints::is_planted(PlantedBug::IgnoreDw) => {
-                Durability::Synced
-            }
+            BucketDurability::Buffered if self.quorum.dw > 0 => Durability::Synced,
             BucketDurability::Buffered => Durability::Buffered,
         }
     }
@@ -156,9 +153,6 @@ impl<C> Common<C> {
     /// reply that is already a failure is unchanged, so that a corrupt record is repaired whatever the view.
     pub(super) fn counted(&self, reply: ReplicaReply, view: View) -> ReplicaReply {
         let late = ReplicaError::NotOwner;
-        if failpoints::is_planted(PlantedBug::CountReplyAcrossLayouts) {
-            return reply;
-        }
         match reply {
             ReplicaReply::Stored(Ok(())) if !self.view.counts_for_writes(view) => ReplicaReply::Stored(Err(late)),
             ReplicaReply::Got(RecordReply::Record(_) | RecordReply::Same | RecordReply::Absent)
@@ -180,7 +174,7 @@ impl<C> Common<C> {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
         let is_partial = is_minority || self.quorum.r.is_by_zone() || self.replica_set.uses_fallbacks();
-        !bucket.durability.is_synced() || is_partial && !failpoints::is_planted(PlantedBug::OmitIdsOfMinorityRead)
+        !bucket.durability.is_synced() || is_partial
     }
 
     /// The error of an operation that is past its deadline.

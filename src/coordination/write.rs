@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::hinting::needs_a_hint;
 use super::step::Step;
-use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, Deleted, ExplainStep, PutDone, RequestError};
 use crate::replica::{Action, ClientWrite, Prepared, ReplicaReply, WriteResult};
 use crate::ring::quorum::{QuorumState, Tracker};
@@ -69,9 +68,6 @@ impl Write {
         }
         self.context = Some(step.seal(&prepared.context));
         self.result = prepared.result;
-        if prepared.repeated && failpoints::is_planted(PlantedBug::AckRetryWithoutQuorum) {
-            return self.reply(step);
-        }
         self.record = Some(prepared.record.clone());
         let mut others = step.common.replica_set.owners();
         others.remove(local);
@@ -264,9 +260,7 @@ impl Rank {
     /// An earlier attempt of a `repeated` write may have been read and overwritten since, and must stay overwritten. A
     /// `repeated` write is therefore restamped only if it loses to a stamp in the future.
     pub(super) fn new(write: &ClientWrite, repeated: bool) -> Self {
-        let may_be_restamped = write.issued.is_some_and(|issued| !issued.is_final)
-            && !write.deletes_what_it_saw()
-            && !failpoints::is_planted(PlantedBug::AcknowledgeAnOutrankedPut);
+        let may_be_restamped = write.issued.is_some_and(|issued| !issued.is_final) && !write.deletes_what_it_saw();
         let least = if repeated && write.now > WallTime(0) {
             Stamp::next(WallTime(write.now.0.saturating_add(STAMP_LEAD_MS)), Stamp::ZERO)
         } else {

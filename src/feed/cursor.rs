@@ -169,9 +169,6 @@ impl Cursor {
         if u64::from(age) > retention {
             return Err(stale(&format!("is {age} s old, and the feed's retention is {retention} s")));
         }
-        if failpoints::is_planted(PlantedBug::TrustARaisedRetention) {
-            cursor.kept_from = self.kept_from;
-        }
         // A longer retention must not revive an expired cursor: tombstones from before `kept_from` may be purged.
         let was_retention_raised = cursor.kept_from != self.kept_from;
         if was_retention_raised && cursor.time < self.kept_from {
@@ -198,9 +195,6 @@ impl Cursor {
     }
 
     pub fn check(&self, scope: &Scope) -> Result<(), RequestError> {
-        if failpoints::is_planted(PlantedBug::KeepCursorAfterTruncate) {
-            return Ok(());
-        }
         if self.feed == scope.feed {
             Ok(())
         } else if self.feed.bucket != scope.feed.bucket {

@@ -15,7 +15,6 @@ use super::cursor::Cursor;
 use super::log_page::LogPage;
 use super::merge::{LogReader, Merge};
 use super::scope::Scope;
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::Ranking;
 use crate::message::client::{Event, EventKind, Got, RequestError};
 use crate::node::NodeId;
@@ -101,10 +100,8 @@ impl Page {
             self.changed.push(Changed { key: entry.key.clone(), ..Changed::default() });
         }
         let changed = &mut self.changed[index];
-        if !failpoints::is_planted(PlantedBug::ReportWithoutTheWrite) {
-            // The get for the event must return this entry's version of the record, or a newer one.
-            changed.context.join_outline(&entry.outline);
-        }
+        // The get for the event must return this entry's version of the record, or a newer one.
+        changed.context.join_outline(&entry.outline);
         changed.has_expired = entry.has_expired;
         if !changed.sources.contains(&source) {
             changed.sources.push(source);

@@ -95,10 +95,7 @@ impl Excerpts<'_> {
             let Some(newest) = log_page.reply.logs.last() else {
                 continue;
             };
-            let mut witness = Witness { log: newest.id, last: newest.last };
-            if failpoints::is_planted(PlantedBug::WitnessTheReadPositions) {
-                witness.last = cursor.read(newest.id).unwrap_or(0);
-            }
+            let witness = Witness { log: newest.id, last: newest.last };
             cursor.witnesses.insert(*node, witness);
         }
     }

@@ -9,7 +9,6 @@
 use bytes::Bytes;
 
 use super::block::{self, BlockKey};
-use crate::failpoints::{self, PlantedBug};
 use crate::ring::Ring;
 use crate::store::{Batch, Family, Range, RangeRead, StoredKey, successor};
 use crate::time::WallTime;
@@ -40,9 +39,6 @@ pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTim
     let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
     let is_tombstone = Record::decode(record).ok()?.is_tombstone();
     if !is_tombstone {
-        return None;
-    }
-    if failpoints::is_planted(PlantedBug::PurgeWithinRetention) {
         return None;
     }
     // Use the absolute difference. Otherwise a tombstone from a clock that was years ahead would stay for years.

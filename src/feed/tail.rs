@@ -13,7 +13,6 @@ use super::block::{self, Entry};
 use super::cursor::Cursor;
 use super::log_page::LogPage;
 use super::scope::Scope;
-use crate::failpoints::{self, PlantedBug};
 use crate::feed::messages::{Changes, LogEnd, Wanted};
 
 #[derive(Debug)]
@@ -134,9 +133,6 @@ impl Tail {
         for chunk in self.chunks.iter().rev().take_while(|chunk| chunk.last > cursor_position) {
             if !searched.contains(&chunk.poll) {
                 entries.extend(chunk.entries_of(scope).filter(|entry| entry.at.position > cursor_position).cloned());
-            }
-            if failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls) && !scope.keys.prefix.is_empty() {
-                break;
             }
         }
         entries.sort_unstable_by_key(|entry| entry.at);

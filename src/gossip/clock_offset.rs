@@ -145,9 +145,6 @@ impl ClockOffsets {
 
     /// The time from the end of one round of measurements to the start of the next.
     pub fn round_interval(&self, now: Moment, wall: WallTime) -> Duration {
-        if self.trust == Trust::Never && failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
-            return UNVERIFIED_INTERVAL;
-        }
         if self.passed_time(now, wall).is_none() || self.trust == Trust::Now && self.verified_time(now, wall).is_none()
         {
             // Linearizable writes wait for the first reading of a peer, and leases for the first after a suspend.

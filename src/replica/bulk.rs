@@ -82,11 +82,9 @@ impl<A: Clone> Replica<A> {
     /// clock may claim the dots of the dropped records (REPLICATION.md, "Origins and dots").
     fn forget(&mut self, slice: SliceId, entropy: &mut dyn Entropy) {
         let origin = self.policy.origin();
-        if !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {
-            self.policy.renew_origin(entropy);
-            if !failpoints::is_planted(PlantedBug::KeepClockAfterHandoff) {
-                self.pipeline.clocks.lose(slice, origin);
-            }
+        self.policy.renew_origin(entropy);
+        if !failpoints::is_planted(PlantedBug::KeepClockAfterHandoff) {
+            self.pipeline.clocks.lose(slice, origin);
         }
         self.pipeline.trees.clear(slice);
         self.pipeline.promises.lose(slice);

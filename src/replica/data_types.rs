@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::slice::from_ref;
 
 use super::command::Update;
 use super::command::{ClientWrite, Terms};
@@ -11,7 +10,6 @@ use super::merge::Processed;
 use super::mint::Mint;
 use super::write::Written;
 use crate::bucket::ValueType;
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::{CONTEXT_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::Message;
 use crate::message::client::{Put, RequestError};
@@ -63,7 +61,7 @@ pub(super) fn change_counter(
         (_, Some(Update::Increment(delta))) => {
             record.check_time(now)?;
             let mut expires_ms = expires_ms;
-            if counter::expiry(&record, now).is_none() && !failpoints::is_planted(PlantedBug::RestartCounterExpiry) {
+            if counter::expiry(&record, now).is_none() {
                 expires_ms =
                     counter::expiry(&known(terms, &record, ConflictRule::Siblings)?, now).unwrap_or(expires_ms);
             }
@@ -168,7 +166,7 @@ pub(super) fn check_room(
     };
     let local_room = check(local);
     // Only an owner that has missed an add or a remove pays for the merge of a large set.
-    if local.history().includes(terms.found.history()) || failpoints::is_planted(PlantedBug::LimitTheLocalSet) {
+    if local.history().includes(terms.found.history()) {
         return local_room;
     }
     // The add is stored in the local record, so its bytes must fit there too.
@@ -208,9 +206,7 @@ pub(super) fn total(write: &ClientWrite, written: &Record) -> Option<i64> {
     let total = match terms.update? {
         Update::Increment(_) => {
             let mut record = written.clone();
-            if !failpoints::is_planted(PlantedBug::ReportLocalTotal) {
-                record.merge(&terms.found, ConflictRule::Siblings);
-            }
+            record.merge(&terms.found, ConflictRule::Siblings);
             counter::total(&record, terms.now)
         }
         Update::Fields => {
@@ -232,13 +228,6 @@ pub(super) fn resolved<'a>(
     local: &Record,
     ours: &Processed<'_>,
 ) -> Result<Cow<'a, ClientWrite>, RequestError> {
-    if let Some(element) =
-        write.context.observed.as_ref().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt))
-    {
-        let mut write = write.clone();
-        write.context.history.join(&set::adds_of(from_ref(element), local, |_| true).history);
-        return Ok(Cow::Owned(write));
-    }
     let terms = write.terms.as_ref().filter(|terms| terms.update == Some(Update::Add));
     let (Some(_), Some((element, _))) = (terms, &write.value) else {
         return Ok(Cow::Borrowed(write));

@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 
 use super::command::Command;
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::{LOADS_MAX, QUEUED_PER_KEY_MAX};
 use crate::store::{StoredKey, Ticket};
 
@@ -43,7 +42,7 @@ impl<A> Loads<A> {
     /// Queues a command after the earlier commands for its key.
     pub(super) fn queue(&mut self, command: Command<A>) -> Result<(), LoadsFull<A>> {
         let queue = self.queues.entry(command.key.clone()).or_default();
-        if refuses(queue.len() >= QUEUED_PER_KEY_MAX) {
+        if queue.len() >= QUEUED_PER_KEY_MAX {
             return Err(LoadsFull(command));
         }
         queue.push_back(command);
@@ -51,7 +50,7 @@ impl<A> Loads<A> {
     }
 
     pub(super) fn start(&mut self, ticket: Ticket, command: Command<A>) -> Result<(), LoadsFull<A>> {
-        if refuses(self.keys.len() >= LOADS_MAX) {
+        if self.keys.len() >= LOADS_MAX {
             return Err(LoadsFull(command));
         }
         self.keys.insert(ticket, command.key.clone());
@@ -80,9 +79,6 @@ impl<A> Loads<A> {
     }
 }
 
-fn refuses(full: bool) -> bool {
-    full && !failpoints::is_planted(PlantedBug::SkipLoadShedding)
-}
 // Decides whether a command peeks (looks for its record in the store's memory) before loading the record from disk.
 //
 // A failed peek is wasted work: the load from disk searches the same Bloom filters and index again. With data far

@@ -45,9 +45,6 @@ impl<A: Clone> Pipeline<A> {
             // No strict get sees a fallback's record, so the owners log it as their own when they get it.
             return Record::with_feed_dot(record, Some(FeedDot::UNLOGGED));
         }
-        if matches!(command.action, Action::Expire { .. }) && failpoints::is_planted(PlantedBug::ExpireInSilence) {
-            return record;
-        }
         debug_assert_eq!(command.durability, Durability::Synced, "a bucket with a feed is synced");
         self.batch_for(command.durability, effects);
         let now = u64::from(self.feed.time.seconds);
@@ -68,9 +65,6 @@ fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
 
 /// Whether a changed record has lost expiring values without a new write, so that no context tells the two states apart.
 fn is_expiry(before: &Bytes, record: &Bytes) -> bool {
-    if failpoints::is_planted(PlantedBug::ReportAnExpiryOnce) {
-        return false;
-    }
     if version_of(record).is_some() || Record::first_expiry_of(before).is_none() {
         return false;
     }
@@ -99,11 +93,10 @@ fn is_purge(before: &Bytes, record: &Bytes) -> bool {
     Ballot::of(record) == Ballot::NONE
         && Ballot::of(before) != Ballot::NONE
         && Record::is_tombstone_unchecked(before).is_ok_and(|is_tombstone| is_tombstone)
-        && !failpoints::is_planted(PlantedBug::ReportAPurge)
 }
 
 fn reports_rewrites() -> bool {
-    failpoints::is_planted(PlantedBug::ReportRewrites) || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
+    failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
 }
 
 /// How `record`, the result of `action`, has reached this store. It keeps the feed dot of an incoming record only if

@@ -304,7 +304,7 @@ impl<A: Clone> Replica<A> {
         if !writes && let Some(len) = self.large_reads.has_to_wait(&command.key) {
             return self.postpone(command, len, effects);
         }
-        if writes && self.pipeline.is_full() && !failpoints::is_planted(PlantedBug::SkipLoadShedding) {
+        if writes && self.pipeline.is_full() {
             return self.refuse(&command, effects);
         }
         let owner = command.stands_in_for.filter(|_| writes);
@@ -453,9 +453,7 @@ impl<A: Clone> Replica<A> {
 
     /// Resets the clock of a slice, since one of its records is lost.
     fn lose(&mut self, command: &Command<A>, origin: Origin, effects: &mut Vec<Effect<A>>) {
-        if !failpoints::is_planted(PlantedBug::KeepClockOfLostRecord) {
-            self.pipeline.lose(&command.key, origin, effects);
-        }
+        self.pipeline.lose(&command.key, origin, effects);
     }
 
     /// Resets the slice clock and draws a new origin if a removed record shares dots with the shard's origin or clock.
@@ -471,7 +469,7 @@ impl<A: Clone> Replica<A> {
         let record = Record::decode(record).unwrap_or_default();
         let history = record.history();
         let is_known = history.knows(origin) || self.pipeline.clocks.claims(slice, history);
-        if is_known && !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {
+        if is_known {
             self.policy.renew_origin(entropy);
             if !failpoints::is_planted(PlantedBug::KeepClockAfterHandoff) {
                 self.lose(command, origin, effects);

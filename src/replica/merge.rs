@@ -87,7 +87,7 @@ pub(super) fn merge(
     }
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
-    if let Some((theirs, sparing)) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepSupersededValue)) {
+    if let Some((theirs, sparing)) = theirs {
         record.drop_obsolete(&other, |dot| sparing.proves_obsolete(|dot| theirs.covers(dot), dot));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }
@@ -112,7 +112,7 @@ struct Sparing {
 impl Sparing {
     /// `owner` is the record of the owner whose clock is described by `covers` and `oldest_open`.
     fn of(record: &Record, owner: &Record, covers: impl Fn(Dot) -> bool, oldest_open: impl Fn() -> Generation) -> Self {
-        if !record.replaces(owner) || failpoints::is_planted(PlantedBug::TrustAClosedOrigin) {
+        if !record.replaces(owner) {
             return Self { from: None };
         }
         // The deleted values of an old copy are in closed generations too. They stay obsolete if the owner's value can
@@ -124,8 +124,7 @@ impl Sparing {
             !record.history().is_within(|dot| is_old(dot) || owner.history().contains(dot) || covers(dot))
                 || record.replaced_of(owner).all(|version| version.expiry().is_some())
         };
-        let is_planted = failpoints::is_planted(PlantedBug::SpareAClosedGeneration);
-        let drops_closed = oldest_open > Generation(0) && !is_planted && has_other_cause();
+        let drops_closed = oldest_open > Generation(0) && has_other_cause();
         Self { from: Some(if drops_closed { oldest_open } else { Generation(0) }) }
     }
 

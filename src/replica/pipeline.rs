@@ -145,9 +145,6 @@ impl<A: Clone> Pipeline<A> {
 
     /// The uncommitted state of a key, which takes precedence over the key's state in the store.
     pub(super) fn queued(&self, key: &StoredKey) -> Option<Found> {
-        if failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
-            return None;
-        }
         let queued = self.overlay.get(key)?;
         Some(queued.record.clone().map_or(Found::Nothing, Found::Record))
     }
@@ -193,7 +190,7 @@ impl<A: Clone> Pipeline<A> {
         let key = &command.key;
         let ticket = self.batch_for(command.durability, effects);
         let batch = self.batches.entry(ticket).or_default();
-        if acknowledges_early(command.durability) {
+        if failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite) {
             effects.push(command.reply(stored));
         } else {
             let reply = (command.requester.clone(), command.operation, stored);
@@ -312,11 +309,7 @@ impl<A: Clone> Pipeline<A> {
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket) {
         let older = self.overlay.insert(key.clone(), Some(record.clone()), ticket);
         // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
-        if failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
-            self.cache.remove(key)
-        } else {
-            self.cache.insert(key, &record)
-        }
+        self.cache.insert(key, &record);
         let Some(OpenBatch { batch, .. }) = &mut self.open else {
             return;
         };
@@ -463,10 +456,6 @@ impl<A: Clone> Pipeline<A> {
     }
 }
 
-fn acknowledges_early(durability: Durability) -> bool {
-    failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite)
-        || failpoints::is_planted(PlantedBug::AckQueuedBufferedWrite) && durability != Durability::Synced
-}
 /// Replies that are due when a batch is committed.
 #[derive(Debug)]
 pub(super) struct Committing<A> {

@@ -231,7 +231,7 @@ impl Policy {
             Found::Nothing => delivery.record.is_empty(),
             Found::Corrupt => delivery.on_fallback && delivery.record.is_empty(),
         };
-        if !is_same && !failpoints::is_planted(PlantedBug::RemoveHintOfNewerRecord) {
+        if !is_same {
             return Decision::Reply(ReplicaReply::Stored(Ok(())));
         }
         Decision::ChangeHints(HintChange {
@@ -279,12 +279,12 @@ impl Policy {
         let local = match &found {
             // Refuse the merge: the incoming record may lack writes that this owner has acknowledged, so the owner must
             // not count towards quorums again yet.
-            Found::Corrupt if !failpoints::is_planted(PlantedBug::OverwriteCorruptRecord) => {
+            Found::Corrupt => {
                 return Decision::Reply(command.failure(ReplicaError::Corrupt));
             }
             Found::Record(local) if local == incoming => return Decision::Keep,
             Found::Record(local) => Some(local),
-            Found::Nothing | Found::Corrupt => None,
+            Found::Nothing => None,
         };
         let ours = Processed::of(command, clocks);
         let settle = |record: &mut Record, incoming: &Record| {

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::{COUNTERS_KEPT_MAX, PRUNING_KEYS_MAX};
 use crate::store::{SliceId, StoredKey};
 use crate::version::{Dot, History, Origin, Record};
@@ -51,8 +50,7 @@ impl Pruning {
             return Last::new();
         }
         let is_at_watermark = |dot| is_at_watermark(key.slice(), dot);
-        let settles_all = failpoints::is_planted(PlantedBug::PruneAboveTheFloor);
-        let is_ready = |seen: &History| settles_all || seen.is_within(is_at_watermark);
+        let is_ready = |seen: &History| seen.is_within(is_at_watermark);
         if !self.keys.get(key).is_some_and(|key| is_ready(&key.seen)) {
             return Last::new();
         }

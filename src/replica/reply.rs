@@ -4,7 +4,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::anti_entropy::merkle::LeafSum;
-use crate::failpoints::{self, PlantedBug};
 use crate::store::ReplicaError;
 use crate::version::Digest;
 
@@ -33,7 +32,6 @@ pub struct Summary {
 impl Summary {
     /// Whether `sum` and the summary's Merkle leaf sum are both known, and equal.
     pub(super) fn has_leaf(&self, sum: Option<LeafSum>) -> bool {
-        let is_equal = self.leaf == sum || failpoints::is_planted(PlantedBug::ConfirmAnyLeaf);
-        self.leaf.is_some() && is_equal
+        self.leaf.is_some() && self.leaf == sum
     }
 }

@@ -90,16 +90,11 @@ pub(super) fn apply(
     check_limits(&mut existing, write, rule)?;
     let mut record = existing;
     let losses = record.replace(&write.context, write.request, rule);
-    let deletes_siblings = write.value.is_none() && rule != ConflictRule::Lww;
-    let mints = !(deletes_siblings && failpoints::is_planted(PlantedBug::IssueNoDotForDelete));
-    let dot = mints.then(mint);
-    let mut seen = write.context.clone();
-    if let Some(dot) = dot {
-        close_gap(&mut seen.history, &record, dot);
-        add_version(&mut record, write, rule, dot, stamp);
-    }
-    let context = answered_context(&record, seen, write, dot, stamp);
-    Ok(Written { record, dot, stamp, context, dedup_ids_dropped: losses.dedup_ids })
+    let (dot, mut seen) = (mint(), write.context.clone());
+    close_gap(&mut seen.history, &record, dot);
+    add_version(&mut record, write, rule, dot, stamp);
+    let context = answered_context(&record, seen, write, Some(dot), stamp);
+    Ok(Written { record, dot: Some(dot), stamp, context, dedup_ids_dropped: losses.dedup_ids })
 }
 
 /// The refusal of a put after which the record would exceed its limit of siblings or bytes.
@@ -225,11 +220,7 @@ fn answered_context(record: &Record, seen: Context, write: &ClientWrite, dot: Op
 /// The context never covers the dot of another client's write, even an obsolete write. A replica that missed that write
 /// would learn the dot from the context, and its stale value would seem to include the write.
 fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
-    let has_seen_all = if failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
-        record.dots().all(|dot| dot.origin != origin)
-    } else {
-        record.history().up_to(origin) <= seen.up_to(origin)
-    };
+    let has_seen_all = record.history().up_to(origin) <= seen.up_to(origin);
     if has_seen_all {
         seen.cover(origin, counter);
     }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
-use crate::failpoints::{self, PlantedBug};
 use crate::key::{BucketId, KeyHash, PartitionId, shard_of, split_key};
 use crate::keyspace::Keyspace;
 use crate::message::client::{QuorumOptions, RequestError};
@@ -231,7 +230,7 @@ impl Ring {
     #[inline]
     pub fn joint_quorum(&self, target: &Target, options: &QuorumOptions) -> Option<Quorum> {
         let owners = target.placement.joint().len();
-        if owners == 0 || failpoints::is_planted(PlantedBug::KeepQuorumAcrossReplicationChange) {
+        if owners == 0 {
             return None;
         }
         let (n, joint_n) = self.layout.read_and_joint_n(target.bucket.keyspace());

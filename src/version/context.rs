@@ -17,7 +17,6 @@ use siphasher::sip128::{Hasher128, SipHasher24};
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{DedupIds, History, SecretDigest, Stamp};
 use crate::bucket::{Bucket, ValueType};
-use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN, MAP_CONTEXT_LEN_MAX};
 use crate::message::messagepack::Malformed;
@@ -70,10 +69,8 @@ impl ContextSecret {
     fn seal(&self, bucket: BucketId, key: &[u8], body: &[u8]) -> [u8; 16] {
         let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(&bucket.0.to_be_bytes());
-        if !failpoints::is_planted(PlantedBug::ContextOfAnotherKey) {
-            hasher.write(&(key.len() as u64).to_be_bytes());
-            hasher.write(key);
-        }
+        hasher.write(&(key.len() as u64).to_be_bytes());
+        hasher.write(key);
         hasher.write(body);
         hasher.finish128().as_bytes()
     }

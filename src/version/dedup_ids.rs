@@ -10,7 +10,6 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Dot, Origin, RequestId};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::{DEDUP_IDS_MAX, PINNED_DEDUP_IDS_MAX, RETRIED_DEDUP_IDS_MAX};
 
 /// A 64-bit hash of a request id. 64 bits are enough, since ids are compared only within one key.
@@ -74,9 +73,7 @@ impl DedupIds {
 
     /// Like [`pin`](Self::pin), for a request that has no version of its own.
     pub(super) fn pin_request(&mut self, request: RequestId, dot: Dot) {
-        if !failpoints::is_planted(PlantedBug::EvictRetriedDedupIds) {
-            self.retried.insert(short(request), dot);
-        }
+        self.retried.insert(short(request), dot);
     }
 
     /// Pins the ids that another set has pinned.

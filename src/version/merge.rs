@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::LiveDots;
 use super::{ConflictRule, Context, DedupIds, Dot, History, Record, RequestId, Stamp, Value, Version, planted};
-use crate::failpoints::{self, PlantedBug};
 
 /// Values and dedup ids lost in an update of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,9 +19,7 @@ impl Record {
     pub fn cover(&mut self, seen: &History) {
         let covered = |version: &Version| version.dots().any(|dot| seen.contains(dot));
         self.versions.retain(|version| !covered(version));
-        if !failpoints::is_planted(PlantedBug::DropSupersededDots) {
-            self.history.join(seen);
-        }
+        self.history.join(seen);
     }
 
     /// Drops the versions that a write replaces: the versions with a dot in the write's context. The ids of those

@@ -198,9 +198,6 @@ impl Record {
     /// includes the request ids of all versions, since only the id links a version to a retry of its write.
     pub fn context_with_ids(&self) -> Context {
         let mut context = self.context();
-        if failpoints::is_planted(PlantedBug::OmitUnsyncedRequestIds) {
-            return context;
-        }
         let first_attempts = self.live().filter(|version| !version.repeated);
         // Leave room for the ids of live retried writes; only the oldest dedup ids may be evicted.
         let room = DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
@@ -227,8 +224,7 @@ impl Record {
 
     /// Whether the record is a tombstone whose dots all pass `covers`, and so adds nothing to the slice clock.
     pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
-        let by_time = failpoints::is_planted(PlantedBug::PurgeTombstonesByTime);
-        self.is_tombstone() && (by_time || self.history.is_within(covers))
+        self.is_tombstone() && self.history.is_within(covers)
     }
 
     /// Whether the record has no value, intent or outbox.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::BytesMut;
-use cartwheel_wire::failpoints::{self, PlantedBug};
 use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel_wire::message::client::{Login, Password, RequestError};
 use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
@@ -69,9 +68,6 @@ impl Handshake {
         if let Some(cluster) = self.cluster.get() {
             hello.cluster = Some(cluster.0.to_be_bytes().to_vec());
         }
-        if failpoints::is_planted(PlantedBug::ForgetTheCluster) {
-            hello.cluster.clone_from(&self.hello.cluster);
-        }
         if let Some(Credentials(credentials)) = &self.credentials {
             let (user, password) = credentials().await.map_err(|source| ConnectionError::Credentials { source })?;
             hello.login = Some(Login { user, password: Password(password) });
@@ -100,9 +96,6 @@ impl Handshake {
         };
         let found = ClusterId(u128::from_be_bytes(bytes));
         let wanted = *self.cluster.get_or_init(|| found);
-        if failpoints::is_planted(PlantedBug::ForgetTheCluster) {
-            return Ok(());
-        }
         if found != wanted {
             let refusal = RequestError::WrongCluster { wanted: wanted.to_string(), found: found.to_string() };
             return Err(ConnectionError::Refused { refusal });

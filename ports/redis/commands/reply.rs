@@ -5,8 +5,6 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use cartwheel::failpoints::{self, PlantedBug};
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     Ok,
@@ -71,8 +69,7 @@ impl Failure {
     /// transaction or script.
     pub fn is_over_a_limit(&self) -> bool {
         let is_long_string = self.0.starts_with("ERR string exceeds maximum allowed size: ");
-        (self.is_full_collection() || is_long_string || self.0.starts_with(NOT_EXECUTED))
-            && !failpoints::is_planted(PlantedBug::KeepWritesBesideALimit)
+        self.is_full_collection() || is_long_string || self.0.starts_with(NOT_EXECUTED)
     }
 
     pub fn arity(command: &str) -> Self {

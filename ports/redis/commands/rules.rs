@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::consensus::register::{Applied, Payload, PortRules, PortWrite, Verdict, WriteTime};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{Put, RequestError, Sibling};
 use cartwheel::message::{Message, encode};
 use cartwheel::ring::Ring;
@@ -80,9 +79,6 @@ impl PortRules for CommandRules {
     }
 
     fn reads_time(&self, write: &PortWrite, value: Option<&Sibling>) -> bool {
-        if failpoints::is_planted(PlantedBug::DemandTimeForAllCommands) {
-            return true;
-        }
         let calls = Call::decode_all(&write.body).unwrap_or_default();
         // A script that is declined now could fit its time in the next run.
         self.run(write, &calls, value.cloned(), WallTime::UNKNOWN).is_none_or(|run| run.has_read_time)
@@ -120,7 +116,6 @@ impl CommandRules {
             let reply = if call.has(Flag::Lua) {
                 match self.interpreter.run(&Script::of(call, false).ok()?, &mut keys, &mut budget) {
                     Ok(reply) => reply,
-                    Err(limit) if failpoints::is_planted(PlantedBug::KeepAStoppedScript) => Reply::Error(limit.into()),
                     Err(_) => return None,
                 }
             } else {

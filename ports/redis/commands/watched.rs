@@ -7,7 +7,6 @@ use bytes::Bytes;
 use crate::group::{Group, GroupOutcome};
 use crate::keys::Keys;
 use crate::member::Committed;
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
 
 /// The keys that a connection watches.
@@ -42,7 +41,7 @@ impl Watched {
         for (key, version) in &self.versions {
             has_changed |= keys.watch(key).is_some_and(|found| Some(found) != *version);
         }
-        has_changed && !failpoints::is_planted(PlantedBug::IgnoreWatchedKeys)
+        has_changed
     }
 
     /// If the group's key is watched, records its first version, or sets `is_touched` if the key may have changed.

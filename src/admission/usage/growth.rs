@@ -113,10 +113,7 @@ fn size_of(value_len: usize) -> usize {
 
 impl OutOfSpace {
     /// Fails with `DiskFull` or `QuotaExceeded` if a coordinator must refuse a write with this growth.
-    pub(crate) fn check(&self, mut growth: Growth) -> Result<(), RequestError> {
-        if growth == Growth::Replaces && failpoints::is_planted(PlantedBug::RefuseRenewalsOverQuota) {
-            growth = Growth::Adds;
-        }
+    pub(crate) fn check(&self, growth: Growth) -> Result<(), RequestError> {
         match *self {
             Self::Disk(node, disk) if growth.refused_by(Some(disk), Role::Coordinator).is_some() => {
                 Err(RequestError::disk_full(node, disk))

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::time::Moment;
 
 /// The bytes of requests and expected replies in one quantum: a millisecond or two of work.
@@ -49,9 +48,6 @@ impl Quantum {
     }
 
     pub fn has_room(&self, now: Moment) -> bool {
-        if failpoints::is_planted(PlantedBug::SkipTheFairQueue) {
-            return true;
-        }
         self.spent_bytes < QUANTUM_BYTES && !self.is_blocked(now)
     }
 

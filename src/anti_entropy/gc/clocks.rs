@@ -16,7 +16,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::{SliceClock, SliceClocks};
-use crate::failpoints::{self, PlantedBug};
 use crate::key::{PartitionId, shard_of};
 use crate::keyspace::Keyspace;
 use crate::message::{DecodeError, decode_value, encode};
@@ -150,9 +149,6 @@ impl Clocks {
             self.minted
         );
         self.minted = Some(dot);
-        if failpoints::is_planted(PlantedBug::AdvanceClockBeforeWrite) {
-            self.own.raise(dot);
-        }
         self.origins.insert(dot.origin);
     }
 

@@ -117,9 +117,6 @@ impl CopyCheck {
 
     /// The generation of new origins. Until a peer confirms it, the cluster may have closed the `stored` generation.
     pub fn generation(&self, stored: Generation) -> GenerationTag {
-        if failpoints::is_planted(PlantedBug::TrustAStoredGeneration) {
-            return stored.into();
-        }
         match self.start {
             _ if self.has_heard_generation => stored.into(),
             Start::Incomplete => GenerationTag::UNKNOWN,

@@ -166,9 +166,7 @@ impl SliceRound {
         let Some((_, step)) = &mut self.round else {
             return Outcome::Pending;
         };
-        let ignores =
-            [PlantedBug::PurgeWithoutDownOwner, PlantedBug::PurgeTombstonesByTime, PlantedBug::CloseOriginWithNodeDown];
-        let ignores = ignores.into_iter().any(failpoints::is_planted);
+        let ignores = failpoints::is_planted(PlantedBug::PurgeWithoutDownOwner);
         if matches!(step, RoundStep::Aging(until) if began >= *until) {
             *step = RoundStep::Asking(BTreeSet::new());
             if failpoints::is_planted(PlantedBug::SkipLastGcExchanges) {

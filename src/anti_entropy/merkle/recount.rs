@@ -7,7 +7,6 @@ use bytes::Bytes;
 use super::{Forest, LeafKey, Replaced};
 use crate::anti_entropy::transfer::StoreState;
 use crate::background::Compaction;
-use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey, index};
 use crate::version::{Record, RecordHeader};
@@ -67,9 +66,7 @@ impl Recount {
     /// keys, and sets the store state to rebuilding, since the saved store state may be lost or outdated.
     pub fn after_lost_writes(self, clocks: impl Iterator<Item = Bytes>, store_state: Option<&Bytes>) -> Batch {
         let mut batch = self.into_batch();
-        if !failpoints::is_planted(PlantedBug::KeepClocksWithoutLogs) {
-            clocks.for_each(|clock| batch.delete(Family::Meta, clock));
-        }
+        clocks.for_each(|clock| batch.delete(Family::Meta, clock));
         let store_state = store_state.and_then(|store_state| StoreState::parse(store_state).ok());
         let mut store_state = store_state.unwrap_or_default();
         store_state.lose();

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::anti_entropy::merkle::node::{CHILDREN, LEAVES};
 use crate::anti_entropy::merkle::{Sum, TreeNode};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::TREE_NODES_MAX;
 use crate::store::SliceId;
 
@@ -203,7 +202,6 @@ impl Descent {
         if here.len() != expected || there.len() != expected {
             return false;
         }
-        let overlooks = failpoints::is_planted(PlantedBug::SkipLastMerkleChild);
         let is_unknown = |sums: &[Option<u64>]| sums.iter().all(Option::is_none);
         let children = usize::from(CHILDREN);
         let sums = here.chunks(children).zip(there.chunks(children));
@@ -214,10 +212,6 @@ impl Descent {
             } else {
                 self.add(node.children(), here, there)
             }
-        }
-        if overlooks {
-            let is_last = |node: &TreeNode| node.index % CHILDREN == CHILDREN - 1;
-            self.differing.retain(|node| !is_last(node));
         }
         true
     }
@@ -259,10 +253,6 @@ fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>
         nodes = parents;
     }
     done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.level));
-    if failpoints::is_planted(PlantedBug::PullOverlappingNodes) {
-        done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.leaves().end));
-        return done;
-    }
     // A tree node may lie within an ancestor that was chosen for its other children.
     done.dedup_by(|next, kept| !kept.is_before(*next));
     done

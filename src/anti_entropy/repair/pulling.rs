@@ -11,7 +11,6 @@ use crate::anti_entropy::gc::{SliceClock, SliceClocks};
 use crate::anti_entropy::merkle::TreeNode;
 use crate::anti_entropy::merkle::node::leaf_of;
 use crate::anti_entropy::messages::{NodeContents, RecordsPull, RecordsPulled, SliceClocksRead};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::FINGERPRINTS_LEN_MAX;
 use crate::store::{SliceId, StoredKey, successor};
 
@@ -136,9 +135,7 @@ impl Pulling {
             !pulled.through.is_empty() && until > pulled.through
         };
         let (left, done): (Vec<_>, Vec<_>) = self.nodes.drain(..).partition(is_left);
-        if !failpoints::is_planted(PlantedBug::IgnorePullCursor) {
-            self.nodes = left;
-        }
+        self.nodes = left;
         // A finished tree node that still has its sums was not resolved by them.
         let unread = done.iter().filter(|own| own.sums.is_some());
         self.unclear.extend(unread.map(|own| own.node));
@@ -181,8 +178,7 @@ impl Pulling {
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf = |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
-        let trusts = failpoints::is_planted(PlantedBug::TreatOmittedAsPurged);
-        let (obsolete, held_back) = if self.holds_back && !trusts {
+        let (obsolete, held_back) = if self.holds_back {
             (Vec::new(), keys.map(leaf).collect())
         } else {
             (keys.filter(|_| self.is_whole).collect(), BTreeSet::new())

@@ -10,7 +10,6 @@ use super::contents::{fingerprint, range};
 use crate::anti_entropy::gc::{SliceClock, SliceClocks, is_below_watermark};
 use crate::anti_entropy::merkle::TreeNode;
 use crate::anti_entropy::messages::{RecordsPull, RecordsPulled};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::{COMPARED_BYTES_MAX, RANGE_BYTES_MAX};
 use crate::store::{Range, RangeRead, StoredKey};
 use crate::version::Record;
@@ -69,8 +68,7 @@ impl RecordsReply {
         let mut nodes: Vec<_> = known.filter(is_left).collect();
         // One cursor runs through all tree nodes. If tree nodes overlapped, the cursor would skip records, and the
         // requesting node would treat its copies of these records as deleted.
-        let is_whole = nodes.is_sorted_by(|one, next| one.node.is_before(next.node))
-            || failpoints::is_planted(PlantedBug::PullOverlappingNodes);
+        let is_whole = nodes.is_sorted_by(|one, next| one.node.is_before(next.node));
         nodes.reverse();
         Self {
             nodes,

@@ -6,7 +6,6 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::anti_entropy::gc::SliceClock;
 use crate::anti_entropy::merkle::{LEAVES, TreeNode};
-use crate::failpoints::{self, PlantedBug};
 use crate::key::{KeyHash, PartitionId};
 use crate::keyspace::Keyspace;
 use crate::limits::RANGE_BYTES_MAX;
@@ -130,7 +129,7 @@ impl NewTable {
 
     /// Leaves out the keys of these local records, which are in key order: a local record may be newer.
     pub fn leave_out(&mut self, local: &[(Bytes, Bytes)]) {
-        if !local.is_empty() && !failpoints::is_planted(PlantedBug::IngestOverNewerWrites) {
+        if !local.is_empty() {
             self.records.retain(|(key, _)| local.binary_search_by(|(own, _)| own.cmp(key.as_bytes())).is_err());
         }
     }

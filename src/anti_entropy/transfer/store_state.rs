@@ -18,7 +18,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::background::Compaction;
-use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::limits::STARTS_KEPT_MAX;
 use crate::message::{DecodeError, decode_stored, encode_stored};
@@ -146,14 +145,13 @@ impl StoreState {
         if self.peers.values().any(|age| age.store == store) {
             return false;
         }
-        let trusts = failpoints::is_planted(PlantedBug::TrustAReplacedStore);
         let is_earlier = self.replaced.contains(&store);
         if !is_earlier {
             let dropped = (self.replaced.len() + 1).saturating_sub(STARTS_KEPT_MAX);
             self.replaced.drain(..dropped);
             self.replaced.push(store);
         }
-        let is_rebuilt = self.is_complete && (is_earlier || trusts);
+        let is_rebuilt = self.is_complete && is_earlier;
         let is_news = !is_rebuilt && !self.has_lost;
         if is_news {
             self.lose();

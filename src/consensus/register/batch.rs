@@ -273,7 +273,6 @@ impl Register {
         // The table's time to live may have been disabled since the write, or moved to another attribute.
         if let Some(table) = &proposal.table
             && let Some(item) = &mut self.value
-            && !failpoints::is_planted(PlantedBug::ExpireWithoutATimeToLive)
         {
             item.expires_ms = table.rules.expiry(&table.bucket, &item.value, proposal.time);
             if !item.expires_ms.is_some_and(is_due) {

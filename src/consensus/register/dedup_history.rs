@@ -14,7 +14,6 @@ use super::dedup::{DedupEntries, ENTRY_LEN, Entry, Recalled, id_of, stamp, versi
 use super::operation::Operation;
 use super::outcome_cache::OutcomeCache;
 use crate::consensus::messages::register::{DedupHistoryPage, DedupHistoryPull};
-use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::store::{SliceId, StoredKey};
 use crate::time::WallTime;
@@ -74,7 +73,6 @@ impl DedupHistories {
         match history.start_of(record.entries()) {
             // The entries from there on may be those of a record that was never chosen.
             Some(start) => history.entries.truncate(start),
-            None if failpoints::is_planted(PlantedBug::IgnoreDedupHistoryGap) => {}
             None => history = History::new(key, record.evicted()),
         }
         // The record may have lowered its `evicted` timestamp, if clocks that were ahead had set it.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::clock_offset::ROUNDING_MS;
 use crate::time::{Moment, WallTime};
 
@@ -32,9 +31,6 @@ impl LeaseClock {
     /// The time from which a new lease counts. Both clocks of a paused virtual machine may stand still, which only
     /// `quorum_time` shows: the latest time that a quorum has read since the request arrived.
     pub fn lease_start(self, now: Moment, quorum_time: WallTime, offset_max: Duration) -> WallTime {
-        if failpoints::is_planted(PlantedBug::StartLeasesByOneClock) {
-            return self.time(now);
-        }
         self.time(now).max(WallTime(quorum_time.0.saturating_sub(tolerance_ms(offset_max))))
     }
 }

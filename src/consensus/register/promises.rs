@@ -224,9 +224,7 @@ impl Promises {
 
     /// Whether a copy with this ballot counts as a vote for now. The recovery fence ends all such votes.
     pub(crate) fn is_tentative_vote(&self, slice: SliceId, ballot: Ballot) -> bool {
-        if failpoints::is_planted(PlantedBug::RewriteUntilFenced)
-            || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
-        {
+        if failpoints::is_planted(PlantedBug::LetAWatchFeedItself) {
             return false;
         }
         !self.may_vote(slice) && ballot.round() >= self.round(slice) && self.counts_vote(slice, ballot)

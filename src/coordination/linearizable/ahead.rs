@@ -10,7 +10,6 @@ use super::dispatch::Proposer;
 use crate::consensus::register::Stage;
 use crate::coordination::machine::Coordinator;
 use crate::coordination::step::Effect;
-use crate::failpoints::{self, PlantedBug};
 use crate::key::{KeyHash, PartitionId, shard_of};
 use crate::keyspace::Keyspace;
 use crate::node::ShardId;
@@ -37,7 +36,6 @@ impl<C> Coordinator<C> {
         if self.ring.layout().view().phase != Phase::Stable
             || self.awaits_seed
             || self.peers.detector.ranking.sickness.is_some()
-            || failpoints::is_planted(PlantedBug::PrepareOnlyOnDemand)
         {
             return;
         }

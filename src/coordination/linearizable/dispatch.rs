@@ -63,7 +63,7 @@ impl<C> Proposer<'_, C> {
     pub(super) fn voters_of(&self, slice: SliceId) -> Voters {
         let layout = self.machine.ring.layout();
         let voters = Voters::of(layout, slice);
-        if !layout.has_zones() || failpoints::is_planted(PlantedBug::ProposeInRingOrder) {
+        if !layout.has_zones() {
             return voters;
         }
         let Some(gossip) = &self.machine.gossip else {
@@ -222,7 +222,6 @@ impl<C> Proposer<'_, C> {
         }
         // A request that has waited may find its bucket deleted.
         if request.started < self.now
-            && !failpoints::is_planted(PlantedBug::RetryInADeletedBucket)
             && let Err(error) = self.machine.ring.check_not_deleted(&request.target.bucket)
         {
             return self.reply(&mut request, Err(error));

@@ -157,10 +157,7 @@ impl<C> Proposer<'_, C> {
         };
         poll.began = self.now;
         match proposed {
-            Proposed::Written(record, outcomes, mut evicted) => {
-                if failpoints::is_planted(PlantedBug::SendNoEvictedOutcomes) {
-                    evicted.clear();
-                }
+            Proposed::Written(record, outcomes, evicted) => {
                 batch.phase = Phase::Accepting;
                 batch.outcomes = outcomes;
                 // The local replica votes for its own record without being asked.

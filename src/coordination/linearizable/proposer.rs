@@ -110,9 +110,6 @@ impl<C> Proposer<'_, C> {
         // Without a verified time the lease clock can't be checked for drift, so the round is returned without a clock.
         let mut clock = None;
         if time != WallTime::UNKNOWN {
-            if failpoints::is_planted(PlantedBug::EndLeasesByTheClusterTime) {
-                won.clock = None;
-            }
             let lease_clock = won.clock.get_or_insert(LeaseClock::new(now, time));
             is_current &= lease_clock.follows(now, time, offset_max);
             clock = won.clock;
@@ -142,9 +139,6 @@ impl<C> Proposer<'_, C> {
     /// Returns `None` if the key has other owners and no peer has reported its time yet: a wrong local clock could put
     /// the round years ahead.
     fn round_time(&self, voters: &Voters) -> Option<WallTime> {
-        if failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
-            return Some(self.verified_time());
-        }
         let estimate = self.cluster_time();
         // `passed_time` uses the peers' clocks too, so that one fast clock can't put the result into the future.
         if let Some(clocks) = Option::as_ref(&self.machine.clocks)

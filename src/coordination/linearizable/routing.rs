@@ -11,7 +11,6 @@
 use super::request::Request;
 use crate::consensus::register::Voters;
 use crate::coordination::machine::Coordinator;
-use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::{Concern, Rank};
 use crate::message::client::RequestError;
 use crate::node::NodeId;
@@ -81,7 +80,7 @@ impl<C> Coordinator<C> {
     fn relay_to(&mut self, proposer: NodeId, request: &Request<C>, voters: &Voters) -> Option<NodeId> {
         // An owner that has sent the request here has already found the proposer unfit.
         let is_from_owner = request.forwarded_by.is_some_and(|sender| voters.place(sender).is_some());
-        if is_from_owner || request.is_relayed || failpoints::is_planted(PlantedBug::PreemptAcrossACutLink) {
+        if is_from_owner || request.is_relayed {
             return None;
         }
         // The proposer's links to the sender and to this node have both stalled, so a relay's link may stall too.

@@ -262,14 +262,11 @@ impl Listing {
             let behind = u16::from(failpoints::is_planted(PlantedBug::MisreportIncomplete));
             incomplete.push(partition.saturating_add(behind));
         }
-        let (keys, mut through) = joined(read.answers.into_values().collect(), self.wanted());
+        let (keys, through) = joined(read.answers.into_values().collect(), self.wanted());
         if !few && read.after.is_empty() && through.is_empty() {
             self.sample = (self.sample.0 + 1, self.sample.1 + keys.len());
         }
         self.listed.keys.extend(keys);
-        if self.wanted() == 0 && failpoints::is_planted(PlantedBug::SkipKeysAfterFullPage) {
-            through.clear();
-        }
         if let Some(next) = self.reads.front_mut() {
             next.hedge_at = hedge_time(&next.in_flight, &self.round_trips_ms, now);
         }

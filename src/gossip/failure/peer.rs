@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::state::{Cause, Health};
 use super::{Latencies, Latency, PeerState};
-use crate::failpoints::{self, PlantedBug};
 use crate::time::Moment;
 
 /// The interval at which a slow peer gets a read, to test whether the peer has recovered.
@@ -51,7 +50,7 @@ impl Peer {
 
     /// Ends an outage. After several recent outages, the peer counts as slow for a while (flap damping).
     pub(super) fn recover(&mut self, now: Moment) {
-        if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverMarkPeerUp) {
+        if self.health.state != PeerState::Down {
             return;
         }
         match self.outages.wait() {
@@ -96,7 +95,7 @@ impl Peer {
 
     /// Whether a request may be sent to this silent peer as a probe.
     pub(super) fn take_probe(&mut self, now: Moment) -> bool {
-        self.linked && !failpoints::is_planted(PlantedBug::NeverMarkPeerUp) && self.probes.take(now)
+        self.linked && self.probes.take(now)
     }
 
     /// Restarts the peer's silence timer.

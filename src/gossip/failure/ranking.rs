@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cartwheel_wire::failure::Sickness;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::node::NodeId;
 use crate::ring::layout::Layout;
 use crate::time::Moment;
@@ -88,7 +87,7 @@ impl Ranking {
     /// Whether an owner reports bad links to all other `owners` of a key. Such an owner is not sick while it reaches most
     /// members, but has no quorum for that key.
     pub fn is_isolated(&self, owner: NodeId, owners: &[NodeId]) -> bool {
-        if self.bad_links.is_empty() || failpoints::is_planted(PlantedBug::WaitForAnIsolatedOwner) {
+        if self.bad_links.is_empty() {
             return false;
         }
         // With only two owners, the other one has no quorum either, so neither counts as isolated.
@@ -100,11 +99,7 @@ impl Ranking {
     pub fn worker(&self, layout: &Layout, start: usize, own: NodeId, is_up: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let members = layout.members();
         let order = members.iter().cycle().skip(start % members.len().max(1)).take(members.len());
-        let mut up = order.map(|member| member.node).filter(|node| *node == own || is_up(*node)).peekable();
-        let first = up.peek().copied();
-        if failpoints::is_planted(PlantedBug::KeepWorkAtASickNode) {
-            return first;
-        }
+        let mut up = order.map(|member| member.node).filter(|node| *node == own || is_up(*node));
         let is_sick = |node: NodeId| {
             if node == own { self.lasting_sickness.is_some() } else { self.slow_since.contains_key(&node) }
         };

@@ -10,7 +10,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::MemberState;
 use super::heartbeats::Beat;
 use super::member::{Member, ProfileVersion, StateCommand};
-use crate::failpoints::{self, PlantedBug};
 use crate::limits::MEMBERS_MAX;
 use crate::message::{DecodeError, decode_stored, encode, encode_stored};
 use crate::node::NodeId;
@@ -94,10 +93,6 @@ impl MemberList {
         };
         if members.len() > MEMBERS_MAX {
             members.pop_last();
-        }
-        if failpoints::is_planted(PlantedBug::DropMemberTombstone) {
-            let is_kept = |member: &Member| member.command.state != MemberState::Removed;
-            members.retain(|_, member| is_kept(member));
         }
         news && members.contains_key(&node)
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::Epoch;
 use super::claim::Candidate;
-use crate::failpoints::{self, PlantedBug};
 use crate::keyspace::KeyspaceReplication;
 use crate::limits::EPOCHS_KEPT_MAX;
 use crate::node::NodeId;
@@ -49,7 +48,7 @@ impl Epoch {
 
     /// Whether two epochs have the same members, zones, capacities and owners. Their histories may differ.
     pub fn is_like(&self, other: &Self) -> bool {
-        if self.candidates != other.candidates && !failpoints::is_planted(PlantedBug::CompareEpochsWithoutZones) {
+        if self.candidates != other.candidates {
             return false;
         }
         let has_same_lists = self.owners == other.owners && self.fallbacks == other.fallbacks;

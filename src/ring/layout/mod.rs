@@ -28,7 +28,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 pub(crate) use zoning::Zoning;
 
-use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::keyspace::Keyspace;
 use crate::message::{DecodeError, decode_stored, encode_stored};
@@ -329,7 +328,7 @@ impl Layout {
     /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum.
     fn old_owners(&self, partition: PartitionId, keyspace: Keyspace) -> Option<OldOwners> {
         let (old, n) = self.former.as_ref()?.of(partition, keyspace);
-        if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountForceRemovedOwners) {
+        if self.lost.is_empty() {
             let (nodes, left, lost) = (PreferenceList::clone(old), n, 0);
             return Some(OldOwners { nodes, left, lost });
         }

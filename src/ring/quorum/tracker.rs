@@ -207,10 +207,6 @@ impl Tracker {
     }
 
     fn tally_by_owners(&self, owners: &OwnerSet) -> Tally {
-        if failpoints::is_planted(PlantedBug::CountAFallbackAsOwner) {
-            let required = owners.by_owners;
-            return Tally { required, ..self.tally_of(owners) };
-        }
         Tally {
             required: owners.by_owners,
             acknowledged: self.acknowledged.and(owners.places).len(),

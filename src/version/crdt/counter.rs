@@ -177,9 +177,6 @@ fn fold(record: &mut Record, expires_ms: u64, owner: &mut impl Owner) {
     // For a run that has continued since, mark the part that is now in the base as deleted, so that it counts once.
     next.deleted = earlier.all_deleted().deleted;
     next.deleted.retain(|origin, _| going_on.keys().any(|run| run.origin == *origin));
-    if failpoints::is_planted(PlantedBug::LoseFoldedIncrements) {
-        next.runs.values_mut().for_each(|progress| progress.total = 0);
-    }
     let replaced: Vec<_> = folded.iter().map(|version| version.dot).collect();
     replace(record, replaced, owner.mint(), live(&next), expires_ms);
 }

@@ -53,7 +53,6 @@ pub fn observed(elements: &[Bytes], record: &Record) -> Context {
     if failpoints::is_planted(PlantedBug::RemoveUnobservedAdds) {
         record.history().covered().for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
     }
-    context.observed = elements.first().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt)).cloned();
     context
 }
 
