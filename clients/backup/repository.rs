@@ -24,7 +24,6 @@ use crate::leaves::Leaves;
 use crate::manifest::{Format, Manifest, checksum, number_of};
 use crate::slice_index::{Contents, SEGMENT_LEN, Segment};
 
-
 /// The first bytes of a file encrypted with age.
 const ENCRYPTED: &[u8] = b"age-encryption.org/";
 
