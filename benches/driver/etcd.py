@@ -12,7 +12,8 @@ from .processes import Failure, Process, free_ports
 class EtcdCluster:
     def __init__(self, server: Path, directory: Path, stack: ExitStack) -> None:
         self.server, self.directory, self.stack = server, directory, stack
-        self.ports, self.nodes = dict(enumerate(free_ports(3), 1)), {}
+        self.ports = dict(enumerate(free_ports(3), 1))
+        self.nodes: dict[int, Process] = {}
         for node in self.ports:
             self.start(node)
 
@@ -34,6 +35,9 @@ class EtcdCluster:
         flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
         command = [*self.wrapper(node), self.server, *flags]
         self.nodes[node] = self.stack.enter_context(Process(command, self.directory / f"etcd-{node}.log"))
+
+    def cpu_seconds(self) -> float:
+        return sum(process.cpu_seconds() for process in self.nodes.values())
 
     def post(self, node: int, path: str, body: object, limit: float) -> Any:
         with closing(HTTPConnection(self.address(node), timeout=limit)) as connection:

@@ -20,6 +20,8 @@ POLL_SECONDS = 0.2
 PR_SET_PDEATHSIG = 1
 # Below the ephemeral ports, so that no outgoing connection takes a port before its server starts.
 PORTS = range(20000, 32000, 10)
+# A node's other ports, counted from its client port.
+HTTP_OFFSET, REDIS_OFFSET, DYNAMODB_OFFSET = 2, 3, 4
 LIBC = ctypes.CDLL(None)
 DATA = Path(__file__).resolve().parents[2] / "data"
 
@@ -93,6 +95,13 @@ class Process:
                 return usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024
             time.sleep(0.02)
         raise Failure(f"{self.log.stem} has not ended within {limit:g} s")
+
+
+class Group(list[Process]):
+    """The servers of one store."""
+
+    def cpu_seconds(self) -> float:
+        return sum(process.cpu_seconds() for process in self)
 
 
 def free_ports(nodes: int) -> range:

@@ -1,0 +1,1 @@
+"""What the benchmarks and the tests of real processes share: clusters, peers, loads and reports."""
