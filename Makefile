@@ -152,8 +152,8 @@ bench: release ## benchmark the core, then clusters of three and five nodes
 	@benches/bench
 
 compare: release ## benchmark against Valkey and etcd, if installed: ROUNDS=3 SECONDS=5
-	benches/compare-peers $(TARGET)/release/cartwheel
-	if command -v valkey-benchmark >/dev/null; then benches/compare-redis $(TARGET)/release/cartwheel; else echo "SKIPPED the Redis port: Valkey is not installed"; fi
+	benches/compare peers $(TARGET)/release/cartwheel $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SECONDS),--seconds $(SECONDS))
+	if command -v valkey-benchmark >/dev/null; then benches/compare redis $(TARGET)/release/cartwheel --only commands; else echo "SKIPPED the Redis port: Valkey is not installed"; fi
 
 figure8: ## compare load balance with figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement

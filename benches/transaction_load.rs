@@ -1,4 +1,4 @@
-//! One closed-loop load of `benches/compare-transactions`, on Cartwheel or etcd. Prints its figures as a line of JSON.
+//! One closed-loop load of `benches/compare transactions`, on Cartwheel or etcd. Prints its figures as a line of JSON.
 //!
 //! Arguments: `cartwheel|etcd ENDPOINT,… REQUEST KEYS CONNECTIONS DEPTH SECONDS`.
 

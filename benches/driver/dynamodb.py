@@ -9,9 +9,14 @@ from hashlib import sha256
 from itertools import islice
 from typing import Any
 
-from .wrk import HOST, Request
+from .cluster import START_SECONDS
+from .processes import require
+from .wrk import HOST, Endpoints, Request
 
 INDEX = "by-tag"
+BATCH_ITEMS = 25
+# The batches that are signed at once, so that none waits until its signature has expired.
+SIGNED_BATCHES = 400
 
 
 @dataclass(frozen=True)
@@ -52,7 +57,7 @@ def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()
     def schema(names: tuple[str, ...]) -> list[dict[str, str]]:
         return [{"AttributeName": name, "KeyType": kind} for name, kind in zip(names, ("HASH", "RANGE"), strict=False)]
 
-    parameters = {
+    parameters: dict[str, Any] = {
         "TableName": table,
         "BillingMode": "PAY_PER_REQUEST",
         "KeySchema": schema(key),
@@ -64,10 +69,20 @@ def definition(table: str, key: tuple[str, ...], index_key: tuple[str, ...] = ()
     return parameters
 
 
-def batch_writes(key: AccessKey, table: str, writes: Iterator[dict[str, Any]]) -> Iterator[Request]:
-    """Each write is a `PutRequest` or a `DeleteRequest`."""
-    while batch := list(islice(writes, 25)):
-        yield key.sign("BatchWriteItem", RequestItems={table: batch})
+def create_table(endpoints: Endpoints, table: str, *keys: tuple[str, ...]) -> None:
+    """Takes the keys of `definition`, and waits until the table is active."""
+    endpoints.ask(AccessKey().sign("CreateTable", **definition(table, *keys)))
+    describe = AccessKey().sign("DescribeTable", TableName=table)
+    require("the table is active", lambda: b'"CREATING"' not in endpoints.ask(describe), START_SECONDS)
+
+
+def put_items(endpoints: Endpoints, table: str, items: Iterator[dict[str, Any]]) -> None:
+    def batches() -> Iterator[Request]:
+        while batch := [{"PutRequest": {"Item": item}} for item in islice(items, BATCH_ITEMS)]:
+            yield AccessKey().sign("BatchWriteItem", RequestItems={table: batch})
+
+    while requests := list(islice(batches(), SIGNED_BATCHES)):
+        endpoints.send_all(requests)
 
 
 def strings(**attributes: object) -> dict[str, dict[str, str]]:

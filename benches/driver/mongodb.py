@@ -3,12 +3,11 @@
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from .processes import Process, free_ports, require, scratch
+from .processes import Group, Process, free_ports, require, scratch
 
 ELECTION_SECONDS = 60
 
@@ -17,24 +16,15 @@ def is_installed() -> bool:
     return bool(shutil.which("mongod") and find_spec("pymongo"))
 
 
-@dataclass
-class ReplicaSet:
-    members: list[Process]
-    # A pymongo database, whose writes wait for the journals of a majority.
-    database: Any
-
-    def cpu_seconds(self) -> float:
-        return sum(member.cpu_seconds() for member in self.members)
-
-
 @contextmanager
-def replica_set(parent: Path) -> Iterator[ReplicaSet]:
-    from pymongo import MongoClient
+def replica_set(parent: Path) -> Iterator[tuple[Group, Any]]:
+    """The members, and a pymongo database whose writes wait for the journals of a majority."""
+    from pymongo import MongoClient  # type: ignore[import-not-found, unused-ignore]
 
     ports = free_ports(3)
     hosts = [f"127.0.0.1:{port}" for port in ports]
     with ExitStack() as stack:
-        members = []
+        members = Group()
         for port in ports:
             directory = stack.enter_context(scratch(parent, "mongodb"))
             command = ["mongod", "--dbpath", directory, "--bind_ip=127.0.0.1", f"--port={port}", "--nounixsocket"]
@@ -47,4 +37,4 @@ def replica_set(parent: Path) -> Iterator[ReplicaSet]:
             first.admin.command("replSetInitiate", config)
         client = stack.enter_context(MongoClient(hosts, replicaSet="shop", w="majority", journal=True))
         require("MongoDB has a primary", lambda: client.primary is not None, ELECTION_SECONDS)
-        yield ReplicaSet(members, client.shop)
+        yield members, client.shop

@@ -6,8 +6,10 @@ from dataclasses import dataclass, replace
 
 from .clients import Clients, Data, requesting
 from .cluster import Cluster
+from .loads import Meter
 from .processes import POLL_SECONDS, Failure, disk_bytes, poll, require
-from .results import Drop, Result
+from .results import note
+from .rounds import Figures
 
 # Asking for the progress costs the nodes more than asking for the end.
 PROGRESS_SECONDS = 1.0
@@ -22,6 +24,11 @@ class Sample:
     records: float
 
 
+def moved(size: float, seconds: float, cpu_seconds: float) -> Figures:
+    """The figures for some bytes of keys and values."""
+    return {"MB": size / 1e6, "s": seconds, "MB/s": size / 1e6 / seconds, "CPU s/GB": cpu_seconds / (size / 1e9)}
+
+
 class Move:
     """A transfer that has begun."""
 
@@ -29,9 +36,11 @@ class Move:
         self.cluster = cluster
         self.data = data
         self.node = node
-        self.job = job if cluster.build.has("jobs") else None
+        self.job = job
         self.is_done: Callable[[], bool] = cluster.is_serving
         self.start = self.sample(0)
+        # Whether the measurement has ended before the transfer.
+        self.is_window = False
 
     @classmethod
     def join(cls, cluster: Cluster, data: Data, node: int) -> "Move":
@@ -57,17 +66,10 @@ class Move:
 
     def gained(self) -> float:
         """The number of records that the node has so far, or 0 if it copies none now."""
-        if self.job:
-            job = self.cluster.jobs(self.job).get(self.node)
-            return self.owed() * job["done"] / job["total"] if job and job["total"] else 0
-        # A build without `jobs` has this command for the same figure.
-        for member in self.cluster.ask("cluster", "transfers"):
-            transfer = (member["transfers"] or {}).get("transfer")
-            if member["node"] == self.node and transfer:
-                return float(transfer["records"])
-        return 0
+        job = self.cluster.jobs(self.job).get(self.node)
+        return self.owed() * job["done"] / job["total"] if job and job["total"] else 0
 
-    def measure(self, window: float, limit: float, clients: Clients | None = None) -> Result:
+    def measure(self, window: float, limit: float, clients: Clients | None = None) -> Figures:
         """The whole transfer, or its part within `window` seconds of the first records."""
         first: Sample | None = None
         due = self.start.time
@@ -79,7 +81,9 @@ class Move:
                 # Once all is copied, only the proof is left, and the end is worth waiting for.
                 if first and first.records < now.records < 0.95 * self.owed():
                     # The phases before the copy are left out: they weigh more in a window than in the whole.
-                    return replace(self.between(first, now), is_window=True)
+                    self.is_window = True
+                    note(f"the transfer to node {self.node} has outlasted its window of {window:g} s")
+                    return self.between(first, now)
                 if now.time - self.start.time > window + limit:
                     raise Failure(f"the transfer to node {self.node} neither advances nor ends")
                 due = now.time + PROGRESS_SECONDS
@@ -88,17 +92,18 @@ class Move:
             time.sleep(POLL_SECONDS)
         return self.whole()
 
-    def whole(self) -> Result:
-        result = self.between(self.start, replace(self.sample(0), records=self.owed()))
+    def whole(self) -> Figures:
+        # The question for the share must not count as a cost of the transfer.
+        last = replace(self.sample(0), records=self.owed())
         # The size follows from the layout, so make sure that the data is really there.
-        stored = disk_bytes(self.cluster.data(self.node))
-        if not 0 < result.size / 2 < stored:
-            raise Failure(f"node {self.node} owns {result.size:.0f} bytes, but stores {stored}")
-        return result
+        size, stored = last.records * self.data.record_bytes, disk_bytes(self.cluster.data(self.node))
+        if not 0 < size / 2 < stored:
+            raise Failure(f"node {self.node} owns {size:.0f} bytes, but stores {stored}")
+        return self.between(self.start, last)
 
-    def between(self, first: Sample, last: Sample) -> Result:
+    def between(self, first: Sample, last: Sample) -> Figures:
         size = (last.records - first.records) * self.data.record_bytes
-        return Result(size, last.time - first.time, last.cpu_seconds - first.cpu_seconds)
+        return moved(size, last.time - first.time, last.cpu_seconds - first.cpu_seconds)
 
     def finish(self, limit: float) -> None:
         require(f"node {self.node} has all its data", self.is_done, limit)
@@ -106,18 +111,17 @@ class Move:
 
 def beside_clients(
     cluster: Cluster, data: Data, node: int, begin: Callable[[Cluster, Data, int], Move], window: float, limit: float
-) -> tuple[Move, Result]:
+) -> tuple[Move, Figures]:
     """Measures a transfer into a node to which no client is connected, and a join's cleanup."""
     with requesting(cluster, data, cluster.endpoints(without=node)) as clients:
         before = clients.baseline()
         first = len(clients.seconds())
         move = begin(cluster, data, node)
-        result = move.measure(window, limit, clients)
-        result.p99_before_ms = before
-        result.p99_during_ms, result.failed_requests = clients.since(first)
-        if move.job == "Rebalance" and not result.is_window:
-            result.remarks.append(cleanup_beside(cluster, clients))
-    return move, result
+        figures = move.measure(window, limit, clients)
+        during, failed = clients.since(first)
+        if move.job == "Rebalance" and not move.is_window:
+            note(cleanup_beside(cluster, clients))
+    return move, figures | {"p99 ms before": before, "p99 ms during": during, "failed requests": failed}
 
 
 def cleanup_beside(cluster: Cluster, clients: Clients) -> str:
@@ -143,14 +147,14 @@ def founders_bytes(cluster: Cluster) -> int:
     return sum(disk_bytes(cluster.data(node)) for node in cluster.founders)
 
 
-def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Drop:
-    """Waits until cleanup has ended, most of the space is back, and the nodes are idle."""
-    began, cpu_before = time.monotonic(), cluster.cpu_seconds()
+def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Figures:
+    """Waits until the cleanup after a join has ended, most of the space is back, and the nodes are idle."""
+    meter = Meter(cluster)
     seconds = cpu_seconds = 0.0
 
     def is_over() -> bool:
         nonlocal seconds, cpu_seconds
-        seconds, cpu_seconds = time.monotonic() - began, cluster.cpu_seconds() - cpu_before
+        seconds, cpu_seconds = meter.seconds(), meter.cpu_seconds()
         return (
             stored_before - founders_bytes(cluster) >= handed_over / 2
             and all(job["state"] == "Idle" for job in cluster.jobs("Cleanup").values())
@@ -158,6 +162,8 @@ def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Drop:
             and cluster.is_idle()
         )
 
-    is_complete = poll(is_over, DROP_SECONDS)
-    returned = stored_before - founders_bytes(cluster)
-    return Drop(seconds, cpu_seconds, handed_over, returned, is_complete)
+    if not poll(is_over, DROP_SECONDS):
+        note(f"the cleanup has NOT ENDED after {DROP_SECONDS} s")
+    return moved(handed_over, seconds, cpu_seconds) | {
+        "MB of disk freed": (stored_before - founders_bytes(cluster)) / 1e6
+    }

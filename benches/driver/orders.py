@@ -1,6 +1,5 @@
 """Orders of about 725 bytes as plain JSON: nested, with repeated attribute names, and words of skewed frequency."""
 
-import json
 import random
 from collections.abc import Iterator
 from itertools import accumulate
@@ -50,10 +49,6 @@ def orders(count: int, seed: int = 1) -> Iterator[dict[str, Any]]:
             "lines": lines,
             "note": text(16),
         }
-
-
-def encoded(order: dict[str, Any]) -> bytes:
-    return json.dumps(order, separators=(",", ":")).encode()
 
 
 def item(order: dict[str, Any]) -> dict[str, Any]:

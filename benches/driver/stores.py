@@ -11,10 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from .cluster import Cluster
-from .processes import Failure, disk_bytes, require
+from .processes import HTTP_OFFSET, Failure, disk_bytes, require
 from .wrk import Endpoints, Request
 
-HTTP_OFFSET = 2
 # The limit of any one step, which only a hang reaches.
 LIMIT_SECONDS = 3600
 QUIET_SECONDS = 3
@@ -50,13 +49,13 @@ def key_counts(cluster: Cluster) -> dict[str, int | None]:
     return {bucket["name"]: bucket.get("keys") for bucket in cluster.ask("bucket", "list")}
 
 
-def io_count(proc: Path, field: str) -> int:
-    """A field of /proc/PID/io. `rchar` and `syscr` include the reads that the page cache serves."""
-    return int(dict(line.split(": ") for line in (proc / "io").read_text().splitlines())[field])
-
-
 def io_total(cluster: Cluster, field: str) -> int:
-    return sum(io_count(node.proc, field) for node in cluster.nodes.values())
+    """A field of /proc/PID/io, for all nodes. `rchar` includes the reads that the page cache serves."""
+    total = 0
+    for node in cluster.nodes.values():
+        fields = dict(line.split(": ") for line in (node.proc / "io").read_text().splitlines())
+        total += int(fields[field])
+    return total
 
 
 def metric_total(cluster: Cluster, name: str, label: str = "") -> float:
@@ -105,6 +104,11 @@ def await_compactions(cluster: Cluster) -> None:
         return table_files(cluster) == before and not cluster.compacts() and not cluster.owes_compaction()
 
     require("the compactions have ended", is_quiet, LIMIT_SECONDS)
+
+
+def come_to_rest(cluster: Cluster) -> None:
+    await_compactions(cluster)
+    require("the nodes are idle", cluster.is_idle, LIMIT_SECONDS)
 
 
 def back_up(cluster: Cluster, repository: Path) -> int:

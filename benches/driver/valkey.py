@@ -1,18 +1,12 @@
-"""A new replica of a Valkey or Redis primary, with as many keys and values of the same size."""
+"""Servers of Valkey on loopback, as peers."""
 
-import random
 import socket
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from .clients import Data
-from .processes import Failure, Process, free_ports, poll, require, scratch
-from .results import Result
-
-BATCH_BYTES = 1 << 20
+from .processes import Failure, Process, free_ports, require, scratch
 
 
 class Server:
@@ -39,20 +33,12 @@ class Server:
             return line in self.call(b"INFO").splitlines()
         return False
 
-    def fill(self, data: Data) -> None:
-        batch = max(1, BATCH_BYTES // data.record_bytes)
-        for first in range(0, data.keys, batch):
-            words = [b"MSET"]
-            for number in range(first, min(first + batch, data.keys)):
-                words += [b"data-%010d" % number, random.randbytes(data.value_bytes)]
-            self.call(*words)
-
 
 @contextmanager
 def serving(program: str, parent: Path, *options: object) -> Iterator[Server]:
     port = free_ports(1)[0]
     with scratch(parent, "valkey") as directory:
-        command = [program, "--bind", "127.0.0.1", "--port", port, "--dir", directory]
+        command: list[object] = [program, "--bind", "127.0.0.1", "--port", port, "--dir", directory]
         # By default a primary waits five seconds for more replicas.
         command += ["--save", "", "--repl-diskless-sync-delay", 0, *options]
         with Process(command, directory / "valkey.log") as process:
@@ -71,20 +57,3 @@ def replicated(program: str, parent: Path, *options: object) -> Iterator[list[Se
             for line in ("master_link_status:up", "aof_rewrite_in_progress:0"):
                 require("the replica is in sync", partial(replica.reports, line), 60)
         yield [primary, one, other]
-
-
-def new_replica(program: str, data: Data, parent: Path, limit: float) -> Result:
-    with serving(program, parent) as primary, serving(program, parent) as replica:
-        primary.fill(data)
-        processes = (primary.process, replica.process)
-        began, cpu_before = time.monotonic(), sum(each.cpu_seconds() for each in processes)
-        replica.call(b"REPLICAOF", b"127.0.0.1", b"%d" % primary.port)
-        if not poll(lambda: replica.reports("master_link_status:up"), limit, pause=0.05):
-            raise Failure(f"the replica is not in sync after {limit:g} s")
-        seconds = time.monotonic() - began
-        # The CPU time of the fork counts only once the primary has reaped it.
-        require("the fork ends", lambda: primary.reports("rdb_bgsave_in_progress:0"), 30)
-        cpu_seconds = sum(each.cpu_seconds() for each in processes) - cpu_before
-        if (keys := int(replica.call(b"DBSIZE"))) != data.keys:
-            raise Failure(f"the replica has {keys} of {data.keys} keys")
-    return Result(data.size, seconds, cpu_seconds, remarks=[f"a new replica of {Path(program).name}"])

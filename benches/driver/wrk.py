@@ -2,13 +2,14 @@
 
 import json
 import secrets
-import ssl
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPSConnection
+from http.client import HTTPConnection
 from pathlib import Path
 
+from .cluster import Cluster
 from .processes import Failure, Process
 
 HOST = "127.0.0.1"
@@ -40,18 +41,17 @@ def send(connection: HTTPConnection, request: Request) -> bytes:
 
 @dataclass(frozen=True)
 class Endpoints:
-    """Ports on loopback, which have TLS if there is a `ca`."""
+    """Ports on loopback."""
 
     ports: list[int]
-    ca: Path | None = None
+
+    @classmethod
+    def of(cls, cluster: Cluster, offset: int) -> "Endpoints":
+        """One kind of port, of all nodes that run."""
+        return cls([cluster.ports[node] + offset for node in cluster.nodes])
 
     def connect(self, number: int = 0) -> HTTPConnection:
-        port = self.ports[number % len(self.ports)]
-        if self.ca is None:
-            return HTTPConnection(HOST, port, timeout=TIMEOUT_SECONDS)
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.load_verify_locations(self.ca)
-        return HTTPSConnection(HOST, port, timeout=TIMEOUT_SECONDS, context=context)
+        return HTTPConnection(HOST, self.ports[number % len(self.ports)], timeout=TIMEOUT_SECONDS)
 
     def ask(self, request: Request, number: int = 0) -> bytes:
         with closing(self.connect(number)) as connection:
@@ -71,6 +71,8 @@ class Load:
     """Requests in random order, each with a new invocation id. Each reply must succeed, and contain `expected`."""
 
     def __init__(self, directory: Path, endpoints: Endpoints, requests: list[Request], expected: str = "") -> None:
+        if not shutil.which("wrk"):
+            raise Failure("wrk was not found: install it")
         self.endpoints = endpoints
         self.expected = expected
         self.file = directory / f"requests-{secrets.token_hex(4)}"
@@ -79,14 +81,14 @@ class Load:
     def run(self, connections: int, seconds: int) -> list[dict[str, float]]:
         """For each port: "requests", "seconds", and the latencies "p50" and "p99" in milliseconds."""
         ports = self.endpoints.ports
-        scheme = "https" if self.endpoints.ca else "http"
         with ExitStack() as stack:
             processes = []
             for number, port in enumerate(ports):
                 run = secrets.token_hex(4)
-                command = ["wrk", "-t1", f"-c{len(range(number, connections, len(ports)))}", f"-d{seconds}"]
+                share = len(range(number, connections, len(ports)))
+                command: list[object] = ["wrk", "-t1", f"-c{share}", f"-d{seconds}"]
                 command += [f"--timeout={TIMEOUT_SECONDS}", "-s", Path(__file__).with_suffix(".lua")]
-                command += [f"{scheme}://{HOST}:{port}", "--", self.file, run, self.expected]
+                command += [f"http://{HOST}:{port}", "--", self.file, run, self.expected]
                 processes.append(stack.enter_context(Process(command, self.file.with_name(f"wrk-{run}.log"))))
             for process in processes:
                 process.finish(seconds + TIMEOUT_SECONDS)

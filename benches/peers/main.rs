@@ -1,7 +1,7 @@
 //! What do Cartwheel and the stores that others run cost on this machine? The same load on each of them in turn, round
 //! after round, so that a machine that becomes slower is slower for all. `make compare` runs it.
 //!
-//! Settings come from the environment: `STORES` has a line for each store that `benches/compare-peers` has started, and
+//! Settings come from the environment: `STORES` has a line for each store that `benches/compare peers` has started, and
 //! `ROUNDS` and `SECONDS` set the length of the load.
 
 mod connection;

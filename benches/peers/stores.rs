@@ -1,4 +1,4 @@
-//! The stores that `benches/compare-peers` has started.
+//! The stores that `benches/compare peers` has started.
 
 use std::cell::Cell;
 use std::error::Error;

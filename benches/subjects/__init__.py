@@ -1,0 +1,1 @@
+"""The subjects of `benches/compare`. Each module has a `SUBJECT`, and its first line describes it in the list."""
