@@ -31,10 +31,6 @@ class Build:
     program: Path
     settings: tuple[str, ...] = ()
 
-    def has(self, command: str, flag: str = "") -> bool:
-        asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
-        return asked.returncode == 0 and flag.encode() in asked.stdout
-
     def cluster_version(self) -> int:
         """The newest cluster version that the program speaks."""
         asked = subprocess.run([self.program, "--version"], capture_output=True, text=True, timeout=30)
@@ -151,8 +147,7 @@ class Cluster:
         workload, connections, depth = load.split()
         words = [f"--workload={workload}", f"--connections={connections}", f"--depth={depth}", f"--seconds={seconds}"]
         # The deletion of the keys would count as the cost of this run or of the next.
-        keep = ["--keep"] if self.build.has("bench", "--keep") and "--keep" not in flags else []
-        report = self.ask("bench", *words, "--timeout=60000", *keep, *flags, limit=seconds + 3600)
+        report = self.ask("bench", *words, "--timeout=60000", "--keep", *flags, limit=seconds + 3600)
         if report["server_cpu_us_per_op"] is None:
             raise Failure(f"no CPU time of {self.build.program}: a node has stopped, or no operation has succeeded")
         return report | {"cpu": report["server_cpu_us_per_op"] + report["client_cpu_us_per_op"]}
@@ -237,7 +232,7 @@ class Cluster:
 
     def active_version(self, node: int) -> int:
         """The cluster version that a node knows to be active."""
-        return self.ask("cluster", "status", "--endpoint", self.address(node))["version"]
+        return int(self.ask("cluster", "status", "--endpoint", self.address(node))["version"])
 
     def view(self) -> tuple[int, int]:
         """The epoch and the phase of the layout."""
