@@ -1,4 +1,4 @@
-//! The commit thread, which does group commit: each round is one write, plus one sync if any batch needs a sync.
+//! A commit thread, which does group commit: each round is one write, plus one sync if any batch needs a sync.
 //!
 //! ```text
 //!   take the queued batches ─► write ─► complete those without a sync ─► sync ─► complete the rest
@@ -8,16 +8,20 @@
 //! share a sync, while an idle store commits a batch at once. The commit thread calls each shard at most twice per
 //! round.
 
+pub mod inserts;
 pub mod journal;
+pub mod shared_sync;
+pub mod writers;
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::convert::Infallible;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::store::{Batch, CommitStats, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished};
 
-use crate::health::Health;
+use crate::health::{Health, THREAD_ENDED};
 use journal::Journal;
 
 /// The capacity of the commit queue; shards block when the queue is full. The capacity far exceeds the credits of all
@@ -36,6 +40,8 @@ const SYNC_LATER_WITHIN: Duration = Duration::from_millis(50);
 
 pub(crate) enum Command {
     Commit(Queued),
+    /// Is dropped once all earlier batches of this thread are written, or the store has failed.
+    Fence(SyncSender<Infallible>),
     /// Stops the commit thread. Batches queued after this command are lost.
     Close,
 }
@@ -43,6 +49,8 @@ pub(crate) enum Command {
 pub(crate) struct Queued {
     pub(crate) submission: Submission,
     pub(crate) sink: Arc<dyn CompletionSink>,
+    /// The batch is written only once the other threads have dropped their fences, which are the senders.
+    pub(crate) earlier: Option<Receiver<Infallible>>,
 }
 
 impl Queued {
@@ -60,6 +68,8 @@ pub(crate) struct Committing<J> {
     health: Arc<Health>,
     commands: Receiver<Command>,
     unfinished: Unfinished,
+    /// The fences behind the batches of the current round.
+    fences: Vec<SyncSender<Infallible>>,
     /// Whether anything was written since the last sync. Data recovered when the store opens is durable.
     unsynced: bool,
     /// The deadline for syncing the `SyncLater` batches.
@@ -71,6 +81,7 @@ pub(crate) struct Committing<J> {
 enum Next {
     Round(Vec<Queued>),
     LateSyncIsDue,
+    Nothing,
     End,
 }
 
@@ -81,6 +92,7 @@ impl<J: Journal> Committing<J> {
             health,
             commands,
             unfinished: Unfinished::default(),
+            fences: Vec::new(),
             unsynced: false,
             sync_due: None,
             closing: false,
@@ -94,6 +106,7 @@ impl<J: Journal> Committing<J> {
             match self.next() {
                 Next::Round(round) => self.commit(round),
                 Next::LateSyncIsDue => self.sync(),
+                Next::Nothing => {}
                 Next::End => break,
             }
         }
@@ -107,7 +120,9 @@ impl<J: Journal> Committing<J> {
         }
         match self.wait() {
             Ok(Command::Commit(first)) => Next::Round(self.gather(first)),
-            Err(RecvTimeoutError::Timeout) => Next::LateSyncIsDue,
+            // A steady stream of fences must not put off the sync.
+            Ok(Command::Fence(_)) if !self.late_sync_is_due() => Next::Nothing,
+            Ok(Command::Fence(_)) | Err(RecvTimeoutError::Timeout) => Next::LateSyncIsDue,
             Ok(Command::Close) | Err(RecvTimeoutError::Disconnected) => Next::End,
         }
     }
@@ -131,6 +146,7 @@ impl<J: Journal> Committing<J> {
                     bytes += queued.submission.batch.bytes();
                     round.push(queued);
                 }
+                Ok(Command::Fence(fence)) => self.fences.push(fence),
                 Ok(Command::Close) => {
                     self.closing = true;
                     break;
@@ -142,10 +158,16 @@ impl<J: Journal> Committing<J> {
     }
 
     fn commit(&mut self, round: Vec<Queued>) {
+        for earlier in round.iter().filter_map(|queued| queued.earlier.as_ref()) {
+            let Err(_all_written) = earlier.recv();
+            // Even an empty batch waits until the writes of the other threads are synced.
+            self.unsynced = true;
+        }
         if failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite) {
             self.note(&round);
             deliver(self.unfinished.after_sync());
             let _ = self.write(&round);
+            self.fences.clear();
             return;
         }
         let written = self.health.check().and_then(|()| self.write(&round));
@@ -153,6 +175,7 @@ impl<J: Journal> Committing<J> {
         match written {
             Err(error) => self.fail(error),
             Ok(()) => {
+                self.fences.clear();
                 deliver(self.unfinished.after_write());
                 if needs_sync || self.late_sync_is_due() {
                     self.sync();
@@ -175,7 +198,7 @@ impl<J: Journal> Committing<J> {
     /// Adds a round's batches to `unfinished`, and sets the `SyncLater` deadline. Returns whether any needs a sync now.
     fn note(&mut self, round: &[Queued]) -> bool {
         let mut needs_sync = false;
-        for Queued { submission, sink } in round {
+        for Queued { submission, sink, .. } in round {
             let Submission { shard, ticket, .. } = *submission;
             let durability = submission.durability;
             self.unfinished.add(shard, Arc::clone(sink), ticket, durability);
@@ -225,9 +248,19 @@ impl<J: Journal> Committing<J> {
             tracing::error!(%error, "store failed: restart the node to reopen it");
         }
         let cause = self.health.end(error);
+        self.fences.clear();
         self.sync_due = None;
         self.unsynced = false;
         deliver(self.unfinished.after_failure(&cause));
+    }
+}
+
+/// After a panic the store fails before the fences are dropped, whose batches may not be written.
+impl<J> Drop for Committing<J> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.health.abandon(THREAD_ENDED);
+        }
     }
 }
 

@@ -31,9 +31,9 @@ struct Sizes {
 }
 
 impl Sizes {
-    /// The space that background work may still take: a flush copies the logs, and a compaction then copies all tables.
-    fn work_bytes(self) -> u64 {
-        (self.tables + 2 * self.logs).min(WORK_BYTES_MAX)
+    /// The space that background work may still take: a flush copies the logs, and compactions then copy all tables.
+    fn work_bytes(self, compactions: u16) -> u64 {
+        (self.tables + 2 * self.logs).min(WORK_BYTES_MAX * u64::from(compactions))
     }
 }
 
@@ -41,13 +41,15 @@ pub(crate) struct DiskWatch {
     path: PathBuf,
     /// The free bytes below which puts are refused; zero selects the default.
     reserve_bytes: u64,
+    /// The most compactions at a time.
+    compactions: u16,
     usage: Mutex<DiskUsage>,
 }
 
 impl DiskWatch {
     /// Takes the first sample of the disk usage, and removes the ballast file if the disk is full.
-    pub(crate) fn open(path: &Path, reserve_bytes: u64) -> io::Result<Self> {
-        let watch = Self { path: path.to_owned(), reserve_bytes, usage: Mutex::default() };
+    pub(crate) fn open(path: &Path, reserve_bytes: u64, compactions: u16) -> io::Result<Self> {
+        let watch = Self { path: path.to_owned(), reserve_bytes, compactions, usage: Mutex::default() };
         watch.sample(Sizes::default())?;
         if watch.is_full() && fs::remove_file(path.join(BALLAST)).is_ok() {
             tracing::warn!("the disk is full: removed {BALLAST} to open the store");
@@ -73,7 +75,7 @@ impl DiskWatch {
             }
             let lists = sample == SAMPLES_PER_LISTING;
             // Near the low watermark, list a small store at every sample: its few files change its work bytes quickly.
-            let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX && sizes.work_bytes() < WORK_BYTES_MAX;
+            let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX && sizes.work_bytes(1) < WORK_BYTES_MAX;
             if lists || is_near {
                 sizes = self.sizes().unwrap_or(sizes);
             }
@@ -102,7 +104,7 @@ impl DiskWatch {
         let free_bytes = bytes(system.blocks_available().into());
         let usage = DiskUsage {
             data_bytes: sizes.tables + sizes.logs,
-            free_bytes: free_bytes.saturating_sub(sizes.work_bytes()),
+            free_bytes: free_bytes.saturating_sub(sizes.work_bytes(self.compactions)),
             reserve_bytes,
         };
         *self.usage.lock().unwrap_or_else(PoisonError::into_inner) = usage;

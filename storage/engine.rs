@@ -1,8 +1,8 @@
-//! The database: column families, reads, and the log that the commit thread writes.
+//! The database: column families, reads, and the log that the commit threads write.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
@@ -17,7 +17,9 @@ use rocksdb::{
 };
 
 use crate::blobs::BlobUse;
+use crate::commit::inserts::Inserts;
 use crate::commit::journal::{BEYOND_ALL, Journal, SyncedMark};
+use crate::commit::shared_sync::SharedSync;
 use crate::compaction::cpu_yield::CpuYield;
 use crate::compaction::reclaim;
 use crate::compaction::throttle::CompactionThrottle;
@@ -52,6 +54,13 @@ pub(crate) struct Engine {
     pub(crate) uncached: ReadOptions,
     unsynced: WriteOptions,
     mark: SyncedMark,
+    shared_sync: SharedSync,
+    /// `None` with one writer, whose batches RocksDB shows whole.
+    inserts: Option<Inserts>,
+    /// Held by each write, and exclusively by one that must not overlap another.
+    writing: RwLock<()>,
+    /// The next commit number, which no earlier commit has had.
+    commits: AtomicU64,
     /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
     is_closing: AtomicBool,
@@ -106,6 +115,10 @@ impl Engine {
             uncached: tuning::uncached(),
             unsynced: tuning::unsynced(),
             mark,
+            shared_sync: SharedSync::default(),
+            inserts: (resources.threads.writers > 1).then(Inserts::default),
+            writing: RwLock::default(),
+            commits: AtomicU64::new(found),
             has_lost,
             is_closing: AtomicBool::new(false),
             _lock: lock,
@@ -132,6 +145,8 @@ impl Engine {
             return Ok(Peek::NotInMemory);
         }
         match self.value(family, key, &self.from_memory)? {
+            // A replica knows its own batches in flight. An extension must not see one key of a batch without the others.
+            _ if matches!(family, Family::Extension(_)) && !self.has_whole_batches() => Ok(Peek::NotInMemory),
             Ok(Some(stub)) if stub.is_empty() && family == Family::Objects => Ok(self.peek_blob(key)),
             Ok(Some(value)) => Ok(Peek::Found(copied(&value))),
             Ok(None) => Ok(Peek::Absent),
@@ -147,11 +162,25 @@ impl Engine {
         }
         match self.stored_value(family, key)? {
             Some(stub) if stub.is_empty() && family == Family::Objects => self.read_blob(key),
+            value if matches!(family, Family::Extension(_)) => {
+                self.await_whole_batches();
+                Ok(value)
+            }
             value => Ok(value),
         }
     }
 
-    /// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
+    fn has_whole_batches(&self) -> bool {
+        self.inserts.as_ref().is_none_or(|inserts| inserts.are_whole(|| self.db.latest_sequence_number()))
+    }
+
+    fn await_whole_batches(&self) {
+        if let Some(inserts) = &self.inserts {
+            inserts.wait(|| self.db.latest_sequence_number());
+        }
+    }
+
+/// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
     pub(crate) fn stored_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let options = match family {
             // A scan gets the keys of a partition key one after the other, and would decompress their block for each.
@@ -244,6 +273,11 @@ impl Engine {
         let until = until.max(from);
         let is_reversed = matches!(direction, Direction::Reverse);
         let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::bounded_range(family, from, until, caching));
+        if caching != Caching::MemoryOnly {
+            self.await_whole_batches();
+        } else if family != Family::Objects && !self.has_whole_batches() {
+            return Err(StoreError { operation: StoreOperation::Read, cause: "a batch is being inserted".to_owned() });
+        }
         if is_reversed {
             entries.seek_to_last()
         } else {
@@ -326,6 +360,16 @@ impl Journal for Arc<Engine> {
         // Sort by key, so that each insert finds the previous insert's search path in the CPU cache. The sort is
         // stable, so the last change of a key still wins.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
+        // An ingestion must follow a sync of all writes. A write that has begun before the first blob must not follow it,
+        // since it leaves the commit number of the blobs' family behind.
+        let is_blob = |entry: &&BatchEntry| {
+            entry.family == Family::Objects && entry.value.as_deref().is_some_and(tuning::is_blob)
+        };
+        let _writing = if !bulks.is_empty() || !self.blobs.is_used() && entries.iter().any(is_blob) {
+            Either::Left(self.writing.write().unwrap_or_else(PoisonError::into_inner))
+        } else {
+            Either::Right(self.writing.read().unwrap_or_else(PoisonError::into_inner))
+        };
         let stub_len = |entry: &BatchEntry| if self.blobs.is_used() { entry.key.len() + ENTRY_OVERHEAD } else { 0 };
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD + stub_len(entry));
         let numbers = (FAMILIES.len() + 1) * (KEY.len() + 2 * ENTRY_OVERHEAD);
@@ -346,13 +390,15 @@ impl Journal for Arc<Engine> {
         }
         if !entries.is_empty() || !bulks.is_empty() {
             // Store the same commit number in each family, so that `families_differ` can detect a lost log.
-            let number = self.db.latest_sequence_number().to_be_bytes();
+            let number = self.commits.fetch_add(1, Ordering::Relaxed).to_be_bytes();
             for family in FAMILIES.into_iter().chain(self.blobs.is_used().then_some(Family::Blobs)) {
                 let handle = self.handle(family, StoreOperation::Write)?;
                 joined.put_cf(handle, KEY, number);
             }
         }
-        let written = self.db.write_opt(joined, &self.unsynced);
+        let insert = self.inserts.as_ref().map(|all| all.begin(joined.len(), || self.db.latest_sequence_number()));
+let written = self.db.write_opt(joined, &self.unsynced);
+        drop(insert);
         written.map_err(|error| failed(StoreOperation::Write, error))?;
         for bulk in bulks {
             if let Bulk::Drop(slice) = bulk {
@@ -409,10 +455,13 @@ impl Engine {
     }
 
     fn sync_log(&self) -> Result<(), StoreError> {
-        let written = self.db.latest_sequence_number();
-        let synced = self.db.flush_wal(true);
-        synced.map_err(|error| failed(StoreOperation::Sync, error))?;
-        self.mark.set(written).map_err(unmarked)
+        self.shared_sync.through(self.db.latest_sequence_number(), || {
+            // RocksDB raises this number only once the write is in the log, also with several writers.
+            let written = self.db.latest_sequence_number();
+            self.db.flush_wal(true).map_err(|error| failed(StoreOperation::Sync, error))?;
+            self.mark.set(written).map_err(unmarked)?;
+            Ok(written)
+        })
     }
 }
 
@@ -479,8 +528,8 @@ fn database(
     let unopened = |source| OpenError::RocksDb { path: path.to_owned(), source };
     let mut families = tuning::families(&known, resources, throttle).map_err(unopened)?;
     families.extend(unknown_families(path, &known));
-    let mut options = tuning::database(chains_logs, resources.preallocates).map_err(unopened)?;
-    tuning::bound_open_files(&mut options, resources.open_files_max);
+    let mut options = tuning::database(chains_logs, resources).map_err(unopened)?;
+    tuning::bound_open_files(&mut options, resources);
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)
 }
 

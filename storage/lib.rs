@@ -1,9 +1,9 @@
 //! The durable store of Cartwheel's replicas, on RocksDB.
 //!
 //! ```text
-//!   shards ── submit ─► queue ─► commit thread: one write for all queued batches,
-//!                                one sync if any needs it ──► completions
-//!          ── load ───► queue ─► 2 to 64 readers, many values at a time ──► completions
+//!   shards ── submit ─► queue ─► a commit thread for two shards: one write for all its queued
+//!                                batches, and one sync that the threads share ──► completions
+//!          ── load ───► queue ─► a reader for each shard, or more, many values at a time ──► completions
 //!          ── peek ───► block cache and memtables, on the shard's own thread
 //! ```
 //!

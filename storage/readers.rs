@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use std::{io, mem};
 
 use bytes::Bytes;
+use cartwheel::config::StoreThreads;
 use cartwheel::limits::LOADS_MAX;
 use cartwheel::store::{CompletionSink, Delivery, Family, Range, RangeRead, ReadPriority, StoreError, Ticket};
 
@@ -17,11 +18,8 @@ use crate::engine::Engine;
 use crate::health::{Health, THREAD_ENDED};
 use crate::io_wait::{IoWait, runnable_time};
 
-/// The readers of a fast disk. With two threads, one long read does not delay all other reads.
-const READERS_MIN: usize = 2;
-
-/// The readers of a slow disk. Each holds at most `DELIVERY_BYTES` and one more value.
-const READERS_MAX: usize = 64;
+/// The readers that a slow disk adds. Each holds at most `DELIVERY_BYTES` and one more value.
+const ADDED_READERS_MAX: usize = 62;
 
 /// The most readers that one slow read adds, so the readers can triple in the time of a read.
 const READERS_PER_SLOW_READ: usize = 2;
@@ -29,8 +27,8 @@ const READERS_PER_SLOW_READ: usize = 2;
 /// How long an added reader outlives its last slow read.
 pub(crate) const READER_LINGER: Duration = Duration::from_secs(10);
 
-/// The read queue holds the loads of 32 shards plus one range read. Shards block when the queue is full.
-const READ_QUEUE_MAX: usize = 32 * LOADS_MAX + 1;
+/// The read queue holds the loads of all shards, or of this many, plus one range read. Shards block when it is full.
+const QUEUED_SHARDS_MIN: usize = 32;
 
 /// The number of values that one reader takes at a time. A larger number would leave the other readers idle.
 pub(crate) const LOADS_TOGETHER: usize = 32;
@@ -83,6 +81,8 @@ pub(crate) struct Readers {
     disk: Arc<dyn Disk>,
     health: Arc<Health>,
     linger: Duration,
+    threads_max: usize,
+    queue_max: usize,
     state: Mutex<State>,
     has_loads: Condvar,
     has_room: Condvar,
@@ -99,10 +99,18 @@ struct State {
 
 impl Readers {
     /// Starts the permanent readers. An added reader ends after `linger` without a slow read.
-    pub(crate) fn start(disk: Arc<dyn Disk>, health: Arc<Health>, linger: Duration) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(
+        disk: Arc<dyn Disk>,
+        health: Arc<Health>,
+        threads: StoreThreads,
+        linger: Duration,
+    ) -> io::Result<Arc<Self>> {
         let (has_loads, has_room) = (Condvar::new(), Condvar::new());
-        let readers = Arc::new(Self { disk, health, linger, state: Mutex::default(), has_loads, has_room });
-        for _ in 0..READERS_MIN {
+        let threads_max = usize::from(threads.readers) + ADDED_READERS_MAX;
+        let queue_max = usize::from(threads.shards).max(QUEUED_SHARDS_MIN) * LOADS_MAX + 1;
+        let state = Mutex::default();
+        let readers = Arc::new(Self { disk, health, linger, threads_max, queue_max, state, has_loads, has_room });
+        for _ in 0..threads.readers {
             let thread = readers.spawn(None).inspect_err(|_| readers.refuse_loads())?;
             readers.state().threads.push(thread);
         }
@@ -112,7 +120,7 @@ impl Readers {
     /// Queues a load, or fails it if the readers are closed. Blocks while the queue is full.
     pub(crate) fn push(&self, load: Load) {
         let mut state = self.state();
-        while state.queue.len() >= READ_QUEUE_MAX && !state.is_closed {
+        while state.queue.len() >= self.queue_max && !state.is_closed {
             state = self.has_room.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         if state.is_closed {
@@ -150,7 +158,7 @@ impl Readers {
                 self.has_loads.notify_one();
                 return None;
             }
-            if state.queue.len() == READ_QUEUE_MAX {
+            if state.queue.len() == self.queue_max {
                 self.has_room.notify_all();
             }
             if !state.queue.is_empty() || state.is_closed {
@@ -177,7 +185,7 @@ impl Readers {
         }
         state.threads.retain(|thread| !thread.is_finished());
         let waiting = state.queue.len().saturating_sub(state.idle);
-        let room = READERS_MAX.saturating_sub(state.threads.len());
+        let room = self.threads_max.saturating_sub(state.threads.len());
         for _ in 0..waiting.min(room).min(READERS_PER_SLOW_READ) {
             match self.spawn(Some(Instant::now() + self.linger)) {
                 Ok(thread) => state.threads.push(thread),

@@ -1,26 +1,27 @@
 //! The store handle: opening, reads, submissions, closing.
 
 use std::path::PathBuf;
-use std::sync::mpsc::{SendError, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
 
 use bytes::Bytes;
+use cartwheel::config::StoreThreads;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, RangeRead, ReadPriority,
-    ReplicaStore, Sinks, StoreError, StoreOperation, StorePart, StoreStats, Submission, Table, Ticket,
+    Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, RangeRead, ReadPriority, ReplicaStore, Sinks,
+    StoreError, StoreOperation, StorePart, StoreStats, Submission, Table, Ticket,
 };
 
-use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
+use crate::commit::writers::Writers;
 use crate::compaction::backlog::{self, Backlog};
 use crate::compaction::level_0::Limits;
 use crate::compaction::{blob_gc, reclaim, requested};
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
-use crate::health::{Health, THREAD_ENDED};
+use crate::health::Health;
 use crate::open::library::Library;
 use crate::open::{directory, loss, migration};
 use crate::readers::{Disk, LOADS_TOGETHER, Load, READER_LINGER, Readers, Wanted};
@@ -44,6 +45,7 @@ pub struct OpenOptions {
     pub block_cache_bytes: usize,
     /// The bytes of writes held in memory before a flush.
     pub memtable_bytes: usize,
+    pub threads: StoreThreads,
     /// The limit of open files; `None` for no limit. With more tables than the limit, reads reopen tables.
     pub open_files_max: Option<u32>,
     /// The free bytes below which puts are refused; zero for [`DiskUsage::default_reserve`].
@@ -60,7 +62,7 @@ pub struct RocksStore {
     engine: Arc<Engine>,
     health: Arc<Health>,
     sinks: RwLock<Sinks>,
-    commands: SyncSender<Command>,
+    writers: Writers,
     readers: Arc<Readers>,
     staging: Staging,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -70,7 +72,6 @@ pub struct RocksStore {
     compactions: Mutex<Option<(SyncSender<requested::Request>, JoinHandle<()>)>>,
     disk: Arc<DiskWatch>,
     identity: Identity,
-    commit_stats: Arc<Mutex<CommitStats>>,
 }
 
 impl RocksStore {
@@ -81,12 +82,14 @@ impl RocksStore {
         let path = options.path;
         directory::check(&path)?;
         let lock = directory::take(&path)?;
-        let disk = ingestion::remove_staged(&path).and_then(|()| DiskWatch::open(&path, options.reserve_bytes));
+        let disk = ingestion::remove_staged(&path)
+            .and_then(|()| DiskWatch::open(&path, options.reserve_bytes, options.threads.compactions));
         let disk = disk.map_err(|source| OpenError::Io { path: path.clone(), source })?;
         let resources = Resources {
             preallocates: !disk.is_full(),
             block_cache_bytes: options.block_cache_bytes,
             memtable_bytes: options.memtable_bytes,
+            threads: options.threads,
             open_files_max: options.open_files_max,
         };
         let (extensions, accept) = (&options.extensions, options.accept_lost_writes);
@@ -101,7 +104,7 @@ impl RocksStore {
         let migrated = noted.and_then(|()| migration::run(&engine));
         let recovered = migrated.and_then(|()| loss::recover_ingestions(&engine, partitions));
         recovered.map_err(|source| OpenError::Failed { path: path.clone(), source })?;
-        Self::start(engine, limits, identity, partitions, Arc::new(disk))
+        Self::start(engine, limits, identity, partitions, Arc::new(disk), options.threads)
             .map_err(|source| OpenError::Io { path, source })
     }
 
@@ -118,8 +121,7 @@ impl RocksStore {
         if threads.is_empty() {
             return;
         }
-        // Ignore a send error: it means that the thread has already ended.
-        let _ = self.commands.send(Command::Close);
+        self.writers.close();
         self.staging.close();
         for thread in threads {
             join(thread);
@@ -148,12 +150,10 @@ impl RocksStore {
         identity: Identity,
         partitions: u32,
         disk: Arc<DiskWatch>,
+        counts: StoreThreads,
     ) -> io::Result<Self> {
         let health = Arc::<Health>::default();
-        let (commands, taken) = sync_channel(COMMIT_QUEUE_MAX);
-        let committing = Committing::new(Arc::clone(&engine), Arc::clone(&health), taken);
-        let commit_stats = Arc::clone(&committing.stats);
-        let mut threads = vec![spawn("commit", || committing.run())?];
+        let (writers, mut threads) = Writers::start(&engine, &health, counts)?;
         let (staging, stage_tables) = Staging::new(Arc::clone(&engine), limits);
         threads.push(spawn("staging", stage_tables)?);
         let ((open, closed), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
@@ -166,7 +166,7 @@ impl RocksStore {
         let throttling = spawn("throttle", move || backlog::watch(&own, &watch, &ended))?;
         let ((requests, queued), own) = (sync_channel(1), Arc::clone(&engine));
         let compacting = spawn("compaction", move || requested::run(&own, &queued))?;
-        let readers = Readers::start(Arc::clone(&engine) as Arc<dyn Disk>, Arc::clone(&health), READER_LINGER)?;
+        let readers = Readers::start(Arc::clone(&engine) as Arc<dyn Disk>, Arc::clone(&health), counts, READER_LINGER)?;
         Ok(Self {
             background: Mutex::new(vec![
                 (open, reclaiming),
@@ -179,11 +179,10 @@ impl RocksStore {
             engine,
             health,
             sinks: RwLock::default(),
-            commands,
+            writers,
             readers,
             staging,
             threads: Mutex::new(threads),
-            commit_stats,
             identity,
         })
     }
@@ -212,11 +211,7 @@ impl Committer for RocksStore {
 
     fn submit(&self, submission: Submission) {
         let sink = self.sink(submission.shard);
-        let queued = Queued { submission, sink };
-        let sent = self.commands.send(Command::Commit(queued));
-        if let Err(SendError(Command::Commit(queued))) = sent {
-            queued.fail(&self.health.abandon(THREAD_ENDED));
-        }
+        self.writers.submit(submission, sink);
     }
 }
 
@@ -265,8 +260,7 @@ impl ReplicaStore for RocksStore {
     }
 
     fn stats(&self) -> StoreStats {
-        let commits = *self.commit_stats.lock().unwrap_or_else(PoisonError::into_inner);
-        crate::stats::of(&self.engine, commits)
+        crate::stats::of(&self.engine, self.writers.stats())
     }
 
     fn take_damaged(&self) -> Vec<Bytes> {

@@ -1,4 +1,6 @@
-//! The options of RocksDB, for point reads and writes of small records on a few cores.
+//! The options of RocksDB, for point reads and writes of small records.
+
+use cartwheel::config::StoreThreads;
 
 use cartwheel::store::{Family, StoredKey};
 use rocksdb::{
@@ -16,6 +18,7 @@ pub(crate) struct Resources {
     pub(crate) block_cache_bytes: usize,
     pub(crate) memtable_bytes: usize,
     pub(crate) open_files_max: Option<u32>,
+    pub(crate) threads: StoreThreads,
     /// Whether to preallocate files. Not on a full disk, where a log or manifest would take the first table's space.
     pub(crate) preallocates: bool,
 }
@@ -76,12 +79,9 @@ const MEMTABLE_PIECE_BYTES: usize = 4 * MIB;
 /// The memtable of a budget of 512 MiB.
 const SMALL_MEMTABLE_BYTES: usize = 16 * MIB;
 
-/// The maximum size of the write-ahead log, which takes about a second to replay. The limit also keeps a rarely written
-/// column family from preventing the deletion of old logs.
+/// The maximum size of the write-ahead log for each flush at a time, which takes about a second to replay. The limit
+/// also keeps a rarely written column family from preventing the deletion of old logs.
 const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
-
-/// RocksDB runs one flush and one compaction at a time: on two cores, more jobs would compete with the shards.
-const BACKGROUND_JOBS: i32 = 2;
 
 /// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table.
 const BYTES_PER_SYNC: u64 = 128 * 1024;
@@ -125,7 +125,8 @@ const OPEN_TABLES_MIN: u32 = 20;
 /// The options of the whole database. With `chains_logs` each log records the end of the previous log, and recovery
 /// stops if that end is missing. Otherwise RocksDB 11.8.1 replays the writes behind the gap, even with
 /// `kAbsoluteConsistency` (facebook/rocksdb#12488), and a slice clock could survive without its records.
-pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options, rocksdb::Error> {
+pub(crate) fn database(chains_logs: bool, resources: Resources) -> Result<Options, rocksdb::Error> {
+    let Resources { preallocates, threads, .. } = resources;
     // The bindings have no methods for these options. With the strict option, syncing a piece of a table waits for the
     // previous piece. Writes recovered from the log are flushed at startup, as the store reports them as synced.
     let named = format!(
@@ -136,8 +137,11 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     options.create_missing_column_families(true);
     // Recovery after a crash ends at the first damage.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    options.set_max_total_wal_size(WAL_BYTES_MAX);
-    options.set_max_background_jobs(BACKGROUND_JOBS);
+    options.set_max_total_wal_size(WAL_BYTES_MAX * u64::from(threads.flushes));
+    // RocksDB gives a quarter of the jobs to flushes, and runs several compactions only while they fall behind.
+    options.set_max_background_jobs((threads.flushes + threads.compactions).into());
+    // Level 0 spans all keys, so only one compaction can take it. That one is divided by keys.
+    options.set_max_subcompactions(threads.compactions.into());
     options.set_compaction_readahead_size(COMPACTION_READAHEAD_BYTES);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
@@ -145,17 +149,22 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     options.set_avoid_unnecessary_blocking_io(true);
     options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
     options.set_keep_log_file_num(INFO_LOGS_KEPT);
-    // Only the commit thread writes.
-    options.set_allow_concurrent_memtable_write(false);
+    // By default RocksDB inserts a group of writes on one thread if one has a merge, as each of ours has for its Merkle
+    // leaves. Unordered, each writer inserts its own batch. The log stays in order and a batch atomic in a crash, and
+    // `Inserts` makes it atomic for reads.
+    options.set_allow_concurrent_memtable_write(threads.writers > 1);
+    options.set_unordered_write(threads.writers > 1);
     Ok(options)
 }
 
 /// Sets how many files RocksDB may keep open. Without a limit, RocksDB never closes a table, and keeps the filters and
 /// indexes of all tables in memory.
-pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32>) {
+pub(crate) fn bound_open_files(options: &mut Options, Resources { open_files_max, threads, .. }: Resources) {
     let Some(files) = open_files_max else {
         return;
     };
+    // Each further flush, compaction and part of a compaction writes a file.
+    let files = files.saturating_sub(u32::from(threads.flushes - 1) + 2 * u32::from(threads.compactions - 1));
     options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
     options.set_max_open_files(i32::try_from(open_tables_max(files)).unwrap_or(i32::MAX));
 }
@@ -182,7 +191,7 @@ pub(crate) fn families(
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
                 options = options.get_options_from_string(LAST_LEVEL_WITH_ZSTD)?;
-                divide_memtable(&mut options, memtable_bytes);
+                divide_memtable(&mut options, memtable_bytes, resources.threads.flushes);
                 tune_for_records(&mut options, &cache);
                 filter_partition_keys(&mut options);
                 // The upper levels hold a tenth of the data, and are soon compacted again.
@@ -275,13 +284,15 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
 
 /// Divides the memtable into small pieces that are flushed together. An insert then searches a skip list that fits the
 /// CPU cache, while the flushed tables keep their size.
-fn divide_memtable(options: &mut Options, bytes: usize) {
+fn divide_memtable(options: &mut Options, bytes: usize, flushes: u16) {
     let pieces = bytes.div_ceil(MEMTABLE_PIECE_BYTES).max(1);
     // Compactions write less after larger flushes, so a small memtable is flushed at twice its size.
     let flushed_together = if bytes <= SMALL_MEMTABLE_BYTES { 2 * pieces } else { pieces };
     options.set_write_buffer_size(bytes / pieces);
     options.set_min_write_buffer_number_to_merge(flushed_together as i32);
-    options.set_max_write_buffer_number((flushed_together + (MEMTABLES_MAX as usize - 1) * pieces) as i32);
+    // Each further flush at a time has a further memtable.
+    let flushing = MEMTABLES_MAX as usize - 2 + usize::from(flushes);
+    options.set_max_write_buffer_number((flushed_together + flushing * pieces) as i32);
 }
 
 /// Adds each partition key to the Bloom filters, so that a query seeks only in the memtables and tables that have it.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, SCRIPTS_BUCKET};
-use cartwheel::config::{Config, MemoryParts};
+use cartwheel::config::{Config, MemoryParts, StoreThreads};
 use cartwheel::gossip::membership::MemberState;
 use cartwheel::key::BucketId;
 use cartwheel::limits::N_DEFAULT;
@@ -201,7 +201,7 @@ impl<'a> LostStore<'a> {
         if is_open(path) {
             return Err(refused(path, "its node is running: only a stopped node can be salvaged"));
         }
-        let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
+        let store = NodeStore::open(config, (memory, StoreThreads::FEWEST), &[], OPEN_FILES_MAX, accept_lost_writes)?;
         Ok(Self { store, path })
     }
 

@@ -6,7 +6,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use cartwheel::admission::FileNeeds;
-use cartwheel::config::{Config, MemoryParts, TlsMode};
+use cartwheel::config::{Config, MemoryParts, StoreThreads, TlsMode};
 use cartwheel::consensus::register::Ports;
 use cartwheel::gossip::membership::Bootstrap;
 use cartwheel_actors::extension::Extension;
@@ -87,7 +87,7 @@ struct Serving {
 impl Serve {
     pub fn run(self, format: Option<Format>, extensions: Vec<Extension>) -> Result<(), Failure> {
         start_logs(self.log);
-        let (mut config, memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
+        let (mut config, mut memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
         let tls_files = TlsFiles::load(&config.tls, Some(config.node.id))?;
         let tls = tls_files.as_ref().map(|files| Arc::clone(&files.tls));
         let client_tls = tls.as_ref().filter(|_| config.tls.mode == TlsMode::Required);
@@ -116,7 +116,8 @@ impl Serve {
         config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
-        let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
+        let threads = StoreThreads::take_from(&mut memory, shards(&config));
+        let store = NodeStore::open(&config, (memory, threads), &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;
         }

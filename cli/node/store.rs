@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cartwheel::config::{Config, MemoryParts, StorageKind};
+use cartwheel::config::{Config, MemoryParts, StorageKind, StoreThreads};
 use cartwheel::node::StoreId;
 use cartwheel::store::{Identity, ReplicaStore};
 use cartwheel_actors::extension::Extension;
@@ -40,7 +40,7 @@ pub enum NodeStore {
 impl NodeStore {
     pub fn open(
         config: &Config,
-        memory: MemoryParts,
+        (memory, threads): (MemoryParts, StoreThreads),
         extensions: &[Extension],
         open_files_max: Option<u32>,
         accept_lost_writes: bool,
@@ -69,6 +69,7 @@ impl NodeStore {
                     new_store_id: new_id,
                     block_cache_bytes: bytes(memory.block_cache),
                     memtable_bytes: bytes(memory.memtable),
+                    threads,
                     open_files_max,
                     reserve_bytes: config.storage.reserve_bytes,
                     extensions: extensions.iter().map(Extension::name).collect(),

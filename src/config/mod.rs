@@ -18,6 +18,7 @@ mod memory;
 mod overlay;
 mod rules;
 mod sections;
+mod store_threads;
 mod text_settings;
 
 use crate::node::NodeId;
@@ -32,6 +33,7 @@ pub use sections::{
     MemorySection, NodeSection, ReadFanout, RedisSection, RepairSection, RingSection, StorageKind, StorageSection,
     SupervisionSection, TlsMode, TlsSection,
 };
+pub use store_threads::StoreThreads;
 pub use text_settings::settings_of_extension;
 
 /// Every setting with its default, its unit and its reason.

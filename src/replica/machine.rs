@@ -125,7 +125,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.update_hints(now, quota);
     }
 
-
     /// The caller updates the tables before each burst of commands.
     pub fn local_indexes(&mut self) -> &mut LocalIndexes {
         &mut self.pipeline.local_indexes

@@ -128,6 +128,9 @@ pub enum StorePart {
 /// every later submission completes as `Failed` or not at all, and reads fail too, since memory may hold data that the
 /// disk does not.
 ///
+/// Batches of different replicas have no order among each other. A batch of any other submitter, such as the ring actor,
+/// is written after all batches that were submitted before it, so it can serve as a barrier.
+///
 /// The queue is unbounded: the caller limits its batches in flight.
 pub trait Committer: Send + Sync {
     /// Sets the sink for a shard's completions. A later call replaces the sink; completions of earlier submissions
@@ -142,7 +145,8 @@ pub trait Committer: Send + Sync {
 /// The contract is a test suite, `tests/store/`, which every implementation passes.
 pub trait ReplicaStore: Committer {
     /// Reads from memory, without ever waiting for the disk. A peek sees written batches, synced or not, but does not
-    /// see batches that are still queued.
+    /// see batches that are still queued. It may see only some records of a batch that is not completed yet,
+    /// which [`Self::load_range`] and [`Self::scan`] never do.
     fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError>;
 
     /// Reads a short range as [`Self::peek`] reads a value. `None` if the range is long, or not in memory, or unreadable.

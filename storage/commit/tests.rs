@@ -97,7 +97,7 @@ impl Bench {
         for (number, (shard, durability)) in (1..).zip(batches) {
             let sink = Arc::clone(&sinks[usize::from(*shard)]);
             let submission = submission(number, *shard, *durability);
-            let command = Command::Commit(Queued { submission, sink });
+            let command = Command::Commit(Queued { submission, sink, earlier: None });
             self.commands.send(command).unwrap();
         }
     }
@@ -110,7 +110,7 @@ impl Bench {
         }
         let events = self.journal.events.clone();
         let sink = Arc::new(RecordingSink { shard: 0, events });
-        self.committing.commit(vec![Queued { submission, sink }]);
+        self.committing.commit(vec![Queued { submission, sink, earlier: None }]);
     }
 
     /// The events of all queued batches when the store is closed behind them.
@@ -222,7 +222,7 @@ fn a_round_is_bounded_in_bytes() {
         let value = Bytes::from(vec![0; ROUND_BYTES_MAX / 2]);
         submission.batch.put(Family::Hints, Bytes::from("large"), value);
         let sink = Arc::clone(&sink) as Arc<dyn CompletionSink>;
-        let command = Command::Commit(Queued { submission, sink });
+        let command = Command::Commit(Queued { submission, sink, earlier: None });
         bench.commands.send(command).unwrap();
     }
     let events = bench.closed();

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::config::StoreThreads;
 use cartwheel::store::{Batch, Family, StoreError};
 
 use super::library::Library;
@@ -14,8 +15,13 @@ use crate::engine::Engine;
 use crate::tuning::Resources;
 
 /// Enough to replay the log and to write a few entries.
-const RESOURCES: Resources =
-    Resources { preallocates: false, block_cache_bytes: 8 << 20, memtable_bytes: 64 << 20, open_files_max: Some(256) };
+const RESOURCES: Resources = Resources {
+    threads: StoreThreads::FEWEST,
+    preallocates: false,
+    block_cache_bytes: 8 << 20,
+    memtable_bytes: 64 << 20,
+    open_files_max: Some(256),
+};
 
 /// A store without threads, for a command that edits the node's metadata.
 pub struct OfflineStore(Arc<Engine>);

@@ -6,6 +6,8 @@ use cartwheel::store::Completion;
 
 use super::*;
 
+const READERS_MIN: usize = StoreThreads::FEWEST.readers as usize;
+const READERS_MAX: usize = READERS_MIN + ADDED_READERS_MAX;
 const LONG: Duration = Duration::from_secs(20);
 
 struct SlowDisk {
@@ -45,7 +47,8 @@ impl CompletionSink for Forward {
 fn read(count: u64, len: usize) -> (Arc<Readers>, usize) {
     let disk = Arc::new(SlowDisk { value: vec![0; len].into(), reads: Mutex::default() });
     let linger = Duration::from_millis(200);
-    let readers = Readers::start(Arc::clone(&disk) as Arc<dyn Disk>, Arc::default(), linger).unwrap();
+    let readers =
+        Readers::start(Arc::clone(&disk) as Arc<dyn Disk>, Arc::default(), StoreThreads::FEWEST, linger).unwrap();
     let (sender, loaded) = sync_channel(count as usize);
     let keys = (0..count).map(|number| (Ticket(number), Bytes::new())).collect();
     readers.push(Load { what: Wanted::Values(Family::Objects, keys), sink: Arc::new(Forward(sender)) });

@@ -24,3 +24,4 @@ mod removals;
 mod rocks;
 mod strace;
 mod sync_order;
+mod writers;

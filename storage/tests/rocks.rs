@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cartwheel::config::StoreThreads;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::{Batch, Durability, Family, Peek, ReplicaStore};
@@ -71,6 +72,8 @@ pub fn options(path: &Path) -> OpenOptions {
         new_store_id: StoreId(1),
         block_cache_bytes: 8 * 1024 * 1024,
         memtable_bytes: 16 * 1024 * 1024,
+        // The process tests have one writer.
+        threads: StoreThreads { shards: 8, writers: 4, ..StoreThreads::FEWEST },
         open_files_max: None,
         extensions: vec![EXTENSION],
         accept_lost_writes: false,

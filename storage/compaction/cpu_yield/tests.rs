@@ -49,8 +49,13 @@ fn a_task_keeps_a_quarter_of_its_speed_on_saturated_cores() {
 }
 
 pub(crate) fn open(directory: &TempDir) -> Engine {
-    let resources =
-        Resources { block_cache_bytes: 1 << 20, memtable_bytes: 4 << 20, open_files_max: None, preallocates: false };
+    let resources = Resources {
+        threads: cartwheel::config::StoreThreads::FEWEST,
+        block_cache_bytes: 1 << 20,
+        memtable_bytes: 4 << 20,
+        open_files_max: None,
+        preallocates: false,
+    };
     let lock = directory::take(directory.path()).unwrap();
     Engine::open(directory.path(), resources, &[], lock, false).unwrap()
 }
