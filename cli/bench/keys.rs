@@ -1,8 +1,8 @@
 //! Keys of a benchmark run: each worker writes only its own share of the keys, but reads any key.
 //!
 //! Each key has one writer, which passes the context of its last write, so the benchmark measures overwrites and not
-//! growing siblings. Key names begin with the run's number, so a run reads no values of an earlier run unless `--names`
-//! is given.
+//! growing siblings. Only YCSB and the data types write any key. Key names begin with the run's number, so a run reads
+//! no values of an earlier run unless `--names` is given.
 
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -17,6 +17,8 @@ pub struct KeySpace {
     count: u64,
     theta: Option<f64>,
     draw: Draw,
+    /// The keys that share a partition key, if they have one.
+    group_len: Option<u64>,
 }
 
 /// The keys that one worker writes: key number modulo the number of workers equals the worker's number.
@@ -37,7 +39,24 @@ impl KeySpace {
     /// Creates `count` keys (at least one) with this prefix. With a theta, low-numbered keys are used more often.
     pub fn new(prefix: String, count: u64, theta: Option<f64>) -> Self {
         let count = count.max(1);
-        Self { prefix, run: rand::random(), count, theta, draw: Draw::new(count, theta) }
+        Self { prefix, run: rand::random(), count, theta, draw: Draw::new(count, theta), group_len: None }
+    }
+
+    pub fn in_groups(self, group_len: Option<u64>) -> Self {
+        Self { group_len, ..self }
+    }
+
+    /// The partition key of a key, and the number of keys that have it.
+    pub fn group_of(&self, number: u64) -> (String, u64) {
+        let len = self.group_len.unwrap_or(1);
+        let first = number - number % len;
+        (format!("{}{first:010}", self.prefix), len.min(self.count - first))
+    }
+
+    /// A random key other than `first`, unless that is the only one.
+    pub fn other(&self, first: u64, random: &mut SmallRng) -> u64 {
+        let second = self.any(random);
+        if second == first { (first + 1) % self.count } else { second }
     }
 
     pub fn prefix(&self) -> &str {
@@ -45,6 +64,9 @@ impl KeySpace {
     }
 
     pub fn name(&self, number: u64) -> String {
+        if self.group_len.is_some() {
+            return format!("{}/{number:010}", self.group_of(number).0);
+        }
         let Self { prefix, run, .. } = self;
         if number < self.count { format!("{prefix}{number:010}") } else { format!("{prefix}{run:08x}-{number:010}") }
     }

@@ -38,20 +38,25 @@ impl Latencies {
         self.nanos.len()
     }
 
-    /// The latency percentile, in milliseconds; `percent` has at most two decimals.
-    pub fn percentile_ms(&self, percent: f64) -> f64 {
+    /// The latency percentile, in milliseconds; `percent` has at most two decimals. `None` without a latency.
+    pub fn percentile_ms(&self, percent: f64) -> Option<f64> {
         // In floating point, 99.9 / 100 is slightly more than 0.999 and would select the next rank.
         let quantile = (percent * 100.0).round() / 10_000.0;
-        to_ms(self.nanos.value_at_quantile(quantile))
+        (self.count() > 0).then(|| to_ms(self.nanos.value_at_quantile(quantile)))
     }
 
-    pub fn max_ms(&self) -> f64 {
-        to_ms(self.nanos.max())
+    pub fn max_ms(&self) -> Option<f64> {
+        (self.count() > 0).then(|| to_ms(self.nanos.max()))
     }
 
     pub fn nanos(&self) -> &Histogram<u64> {
         &self.nanos
     }
+}
+
+/// A latency for people.
+pub fn shown(ms: Option<f64>) -> String {
+    ms.map_or_else(|| "none".to_owned(), |ms| format!("{ms:.3}"))
 }
 
 /// Rounds down to microseconds, the precision of the clock.
@@ -72,7 +77,7 @@ mod tests {
             latencies.record(Duration::from_micros(micros));
         }
         for (percent, expected) in [(50.0, 5.0), (99.0, 9.9), (99.9, 9.99), (99.99, 9.999)] {
-            let seen = latencies.percentile_ms(percent);
+            let seen = latencies.percentile_ms(percent).unwrap();
             let error = (seen - expected).abs() / expected;
             assert!(error < 0.002, "{percent}: {seen}");
         }
@@ -86,7 +91,8 @@ mod tests {
         let mut all = Latencies::default();
         all.add(&latencies);
         assert_eq!(all.count(), 2);
-        assert!(all.max_ms() >= 120_000.0, "{}", all.max_ms());
+        assert!(all.max_ms() >= Some(120_000.0), "{:?}", all.max_ms());
+        assert_eq!(Latencies::default().max_ms(), None);
     }
 
     #[test]
@@ -96,7 +102,7 @@ mod tests {
             latencies.record(Duration::from_millis(1));
         }
         latencies.record(Duration::from_millis(100));
-        assert!(latencies.percentile_ms(99.9) < 2.0);
-        assert!(latencies.percentile_ms(99.99) > 99.0);
+        assert!(latencies.percentile_ms(99.9).unwrap() < 2.0);
+        assert!(latencies.percentile_ms(99.99).unwrap() > 99.0);
     }
 }

@@ -2,25 +2,27 @@
 //!
 //! ```text
 //!   load ─► keys with their contexts
-//!   schedule (closed loop, or a rate) ─► workers = connections × depth ─► recorder ─► report
+//!   schedule (closed loop, or a rate) ─► threads, each with some connections × depth workers ─► recorders ─► report
 //! ```
 //!
-//! The benchmark client runs on one thread. Its CPU time is reported, since it competes with nodes on the same machine.
+//! The CPU time of the benchmark is reported, since it competes with nodes on the same machine.
 
 mod draw;
 mod intervals;
 mod keys;
 mod latencies;
 mod mix;
+mod nodes;
 mod recorder;
 mod report;
 mod run;
 mod schedule;
+mod threads;
 mod worker;
 mod workload;
 
 pub use intervals::Intervals;
 pub use mix::{Mix, WorkloadKind, Ycsb};
-pub use run::{OWN_BUCKET, run};
+pub use run::{INTERRUPTED, run};
 pub use workload::Cleanup;
-pub use workload::{Values, Workload};
+pub use workload::{OWN_BUCKET, Values, Workload};

@@ -1,6 +1,7 @@
 //! Recorder of latencies and errors.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::latencies::Latencies;
@@ -15,7 +16,26 @@ pub struct Recorder {
     errors: BTreeMap<String, u64>,
 }
 
+/// The recorder of one thread, which only the report of each second contends for.
+#[derive(Clone, Default)]
+pub struct SharedRecorder(Arc<Mutex<Recorder>>);
+
+impl SharedRecorder {
+    pub fn lock(&self) -> MutexGuard<'_, Recorder> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Recorder {
+    /// Adds the operations and errors of another thread.
+    pub fn add(&mut self, other: &Self) {
+        for (operation, latencies) in &other.by_operation {
+            self.by_operation.entry(*operation).or_default().add(latencies);
+        }
+        for (kind, count) in &other.errors {
+            *self.errors.entry(kind.clone()).or_default() += count;
+        }
+    }
     pub fn succeeded(&mut self, operation: Operation, latency: Duration) {
         self.interval.record(latency);
         self.by_operation.entry(operation).or_default().record(latency);

@@ -8,7 +8,8 @@ use cartwheel::ring::quorum::QuorumKind;
 use cartwheel_client::RequestCounts;
 use serde::Serialize;
 
-use super::latencies::Latencies;
+use super::intervals::Second;
+use super::latencies::{Latencies, shown};
 use super::recorder::Recorder;
 use super::workload::Workload;
 use crate::output;
@@ -16,6 +17,9 @@ use crate::output;
 /// Parameters and results of a run.
 #[derive(Debug, Serialize)]
 pub struct Report {
+    /// The version of this program, and the distinct versions of the nodes.
+    pub version: &'static str,
+    pub node_versions: Vec<String>,
     pub workload: &'static str,
     pub bucket: String,
     pub n: u8,
@@ -24,6 +28,8 @@ pub struct Report {
     pub nodes: usize,
     pub value_size: usize,
     pub keys: u64,
+    pub names: Option<String>,
+    pub threads: u32,
     pub connections: u32,
     pub depth: u32,
     /// Requested operations per second, in an open loop.
@@ -31,15 +37,19 @@ pub struct Report {
     /// Whether requests went straight to an owner of their key.
     pub direct: bool,
     pub zipf: Option<f64>,
+    pub timeout_ms: u32,
     pub seconds: f64,
+    /// Whether Ctrl-C has ended the run early.
+    pub is_interrupted: bool,
     pub operations: u64,
     pub operations_per_second: f64,
-    pub p50_ms: f64,
-    pub p90_ms: f64,
-    pub p99_ms: f64,
-    pub p999_ms: f64,
-    pub p9999_ms: f64,
-    pub max_ms: f64,
+    /// The latencies are those of successful operations, and `None` without any.
+    pub p50_ms: Option<f64>,
+    pub p90_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+    pub p999_ms: Option<f64>,
+    pub p9999_ms: Option<f64>,
+    pub max_ms: Option<f64>,
     /// The latencies of each kind of operation in a mixed workload.
     pub by_operation: BTreeMap<&'static str, OperationReport>,
     pub errors: u64,
@@ -48,24 +58,30 @@ pub struct Report {
     pub requests: u64,
     pub hedges: u64,
     pub pings: u64,
-    pub client_cpu_us_per_op: f64,
+    pub client_cpu_us_per_op: Option<f64>,
     /// CPU time of all nodes per operation; `None` if a node stopped or was restarted during the run.
     pub server_cpu_us_per_op: Option<f64>,
     pub durability: &'static str,
     pub file_system: String,
+    pub each_second: Vec<Second>,
 }
 
 #[derive(Debug, Serialize)]
 pub struct OperationReport {
     pub operations: u64,
-    pub p50_ms: f64,
-    pub p99_ms: f64,
-    pub p999_ms: f64,
+    pub p50_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+    pub p999_ms: Option<f64>,
 }
 
 /// Measurements other than latencies and errors.
+#[derive(Default)]
 pub struct Measured {
     pub elapsed: Duration,
+    pub is_interrupted: bool,
+    pub each_second: Vec<Second>,
+    pub timeout_ms: u32,
+    pub node_versions: Vec<String>,
     pub nodes: usize,
     pub sent: RequestCounts,
     pub client_cpu_us: u64,
@@ -80,6 +96,13 @@ impl Report {
         let by_operation = recorder.by_operation().iter().map(|(kind, some)| (kind.name(), some.into()));
         let seconds = measured.elapsed.as_secs_f64();
         Self {
+            version: env!("CARGO_PKG_VERSION"),
+            node_versions: measured.node_versions,
+            names: workload.names.clone(),
+            threads: workload.threads,
+            timeout_ms: measured.timeout_ms,
+            is_interrupted: measured.is_interrupted,
+            each_second: measured.each_second,
             workload: workload.mix.name,
             bucket: workload.bucket.clone(),
             n: policy.n,
@@ -109,7 +132,7 @@ impl Report {
             hedges: measured.sent.hedges,
             pings: measured.sent.pings,
             client_cpu_us_per_op: per(measured.client_cpu_us, operations),
-            server_cpu_us_per_op: measured.server_cpu_us.map(|spent| per(spent, operations)),
+            server_cpu_us_per_op: measured.server_cpu_us.and_then(|spent| per(spent, operations)),
             durability: output::durability(policy.durability),
             file_system: measured.file_systems.join(", "),
         }
@@ -126,20 +149,22 @@ impl Report {
             ("p99.99 ms", self.p9999_ms),
             ("max ms", self.max_ms),
         ] {
-            table.add_row([name, &format!("{latency:.3}")]);
+            table.add_row([name, &shown(latency)]);
         }
         if self.by_operation.len() > 1 {
             for (kind, part) in &self.by_operation {
-                let figures = format!("{:.3} / {:.3} / {:.3}", part.p50_ms, part.p99_ms, part.p999_ms);
+                let figures = [part.p50_ms, part.p99_ms, part.p999_ms].map(shown).join(" / ");
                 table.add_row([format!("  {kind}: p50 / p99 / p99.9 ms"), figures]);
             }
         }
-        table.add_row(["client cpu µs/op", &self.client_cpu_us_per_op.to_string()]);
-        let server = match self.server_cpu_us_per_op {
-            Some(server) => server.to_string(),
-            None => "unknown: a node stopped or restarted".to_owned(),
-        };
-        table.add_row(["server cpu µs/op", &server]);
+        if let Some(client) = self.client_cpu_us_per_op {
+            table.add_row(["client cpu µs/op", &client.to_string()]);
+            let server = match self.server_cpu_us_per_op {
+                Some(server) => server.to_string(),
+                None => "unknown: a node stopped or restarted".to_owned(),
+            };
+            table.add_row(["server cpu µs/op", &server]);
+        }
         table.add_row(["requests / hedges / pings", &format!("{} / {} / {}", self.requests, self.hedges, self.pings)]);
         table.add_row(["errors", &self.errors.to_string()]);
         for (kind, count) in &self.errors_by_kind {
@@ -149,13 +174,14 @@ impl Report {
     }
 
     fn title(&self) -> String {
-        let Self { workload, value_size, keys, bucket, connections, depth, .. } = self;
+        let Self { workload, value_size, keys, bucket, connections, depth, threads, .. } = self;
+        let interrupted = if self.is_interrupted { " until Ctrl-C" } else { "" };
         let direct = if self.direct { " to the owners" } else { "" };
         let rate = self.rate.map(|rate| format!(" at {rate}/s"));
         let zipf = self.zipf.map(|theta| format!(" (zipf {theta})"));
         format!(
             "{workload} of {value_size} bytes, {keys} keys{} in the bucket {bucket}, \
-             {connections} connections × {depth}{direct}{} for {:.1} s; {} nodes, n={} r={} w={}, {} on {}",
+             {connections} connections × {depth} on {threads} threads{direct}{} for {:.1} s{interrupted}; {} nodes, n={} r={} w={}, {} on {}",
             zipf.unwrap_or_default(),
             rate.unwrap_or_default(),
             self.seconds,
@@ -180,11 +206,8 @@ impl From<&Latencies> for OperationReport {
     }
 }
 
-fn per(micros: u64, operations: u64) -> f64 {
-    match operations {
-        0 => 0.0,
-        _ => rounded(to_float(micros) / to_float(operations)),
-    }
+fn per(micros: u64, operations: u64) -> Option<f64> {
+    (operations > 0).then(|| rounded(to_float(micros) / to_float(operations)))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a count far below 2^52")]
@@ -209,6 +232,7 @@ mod tests {
             bucket: "default".to_owned(),
             keys: 10,
             names: None,
+            threads: 1,
             connections: 2,
             depth: 3,
             length: Duration::from_secs(2),
@@ -235,6 +259,7 @@ mod tests {
             server_cpu_us: Some(1250),
             sent: RequestCounts { requests: 101, hedges: 1, pings: 2 },
             file_systems: vec!["ext4".to_owned()],
+            ..Measured::default()
         };
         let policy = Policy::default_bucket(3);
         let report = Report::new(&workload, &policy, &recorder, measured);
@@ -258,7 +283,8 @@ mod tests {
 
     #[test]
     fn the_cpu_time_of_the_nodes_is_unknown_if_one_stopped() {
-        let recorder = Recorder::default();
+        let mut recorder = Recorder::default();
+        recorder.succeeded(Operation::Get, Duration::from_millis(2));
         let measured = Measured {
             elapsed: Duration::from_secs(2),
             nodes: 3,
@@ -266,6 +292,7 @@ mod tests {
             server_cpu_us: None,
             sent: RequestCounts::default(),
             file_systems: Vec::new(),
+            ..Measured::default()
         };
         let policy = Policy::default_bucket(3);
         let report = Report::new(&workload(), &policy, &recorder, measured);

@@ -6,7 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,7 @@ pub struct Schedule {
     start: Instant,
     end: Instant,
     rate: Option<Arc<Rate>>,
+    is_stopped: AtomicBool,
 }
 
 /// State of an open loop: the number of the next operation, and a permit for each operation that is due.
@@ -33,7 +34,20 @@ impl Schedule {
     pub fn starting_now(length: Duration, per_second: Option<f64>) -> Self {
         let start = Instant::now();
         let rate = |per_second| Rate { per_second, next: AtomicU64::new(0), due: Semaphore::new(0) };
-        Self { start, end: start + length, rate: per_second.map(rate).map(Arc::new) }
+        Self {
+            start,
+            end: start + length,
+            rate: per_second.map(rate).map(Arc::new),
+            is_stopped: AtomicBool::new(false),
+        }
+    }
+
+    /// Ends the run early.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        if let Some(rate) = &self.rate {
+            rate.due.close();
+        }
     }
 
     pub fn elapsed(&self) -> Duration {
@@ -43,7 +57,7 @@ impl Schedule {
     /// The time until the end of the run; `None` once the run is over.
     pub fn rest(&self) -> Option<Duration> {
         let rest = self.end.checked_duration_since(Instant::now());
-        rest.filter(|rest| !rest.is_zero())
+        rest.filter(|rest| !rest.is_zero() && !self.is_stopped.load(Ordering::Relaxed))
     }
 
     /// Waits until the next operation may start. Returns its due time, or none when the run is over.
@@ -52,7 +66,7 @@ impl Schedule {
             None => Instant::now(),
             Some(rate) => self.start + rate.next().await?,
         };
-        (Instant::now() < self.end).then_some(meant)
+        self.rest().map(|_| meant)
     }
 
     /// Starts the thread that releases due operations until the end of the run, since timers of the runtime are only
@@ -76,6 +90,9 @@ impl Rate {
     fn release_until(&self, start: Instant, end: Instant) -> u64 {
         let mut released = 0;
         loop {
+            if self.due.is_closed() {
+                return released;
+            }
             let now = Instant::now().min(end);
             let due = self.due_before(now - start);
             self.due.add_permits(usize::try_from(due - released).unwrap_or(0));

@@ -1,6 +1,5 @@
 //! Worker of a benchmark: runs one operation at a time and records each result.
 
-use std::cell::RefCell;
 use std::fmt::Debug;
 use std::time::Instant;
 
@@ -10,13 +9,15 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::keys::{KeySpace, OwnKeys};
-use super::mix::Operation;
-use super::recorder::Recorder;
+use super::mix::{Operation, QUERY_ITEMS};
+use super::recorder::SharedRecorder;
 use super::schedule::Schedule;
 use super::workload::Workload;
 
 /// The maximum number of keys in a scan, as in YCSB.
 const SCAN_KEYS_MAX: u32 = 100;
+
+const MAP_FIELDS: u32 = 10;
 
 pub struct Worker {
     pub bucket: Bucket,
@@ -34,11 +35,11 @@ impl Worker {
         Self { bucket, random: space.random(own.first()), space, own, contexts: Vec::new(), cursor: Bytes::new() }
     }
 
-    pub async fn work(mut self, workload: &Workload, schedule: &Schedule, recorder: &RefCell<Recorder>) {
+    pub async fn work(mut self, workload: &Workload, schedule: &Schedule, recorder: &SharedRecorder) {
         while let Some(meant) = schedule.next().await {
             let operation = workload.mix.operation(&mut self.random);
             let outcome = self.perform(operation, workload).await;
-            let mut recorder = recorder.borrow_mut();
+            let mut recorder = recorder.lock();
             match outcome {
                 Ok(()) => recorder.succeeded(operation, Instant::now() - meant),
                 Err(kind) => recorder.failed(kind),
@@ -59,8 +60,62 @@ impl Worker {
             Operation::Put => self.put(workload).await,
             Operation::Insert => self.insert(workload).await,
             Operation::Modify => self.modify(workload).await,
+            Operation::List => self.list(workload).await,
             Operation::Scan => self.scan(workload).await,
+            Operation::Query => self.query(workload).await,
+            Operation::Replace => {
+                let (key, value) = (self.any_key(), workload.values.any(&mut self.random));
+                succeeded(self.bucket.replace(key, value).send().await)
+            }
+            Operation::Increment => {
+                let key = self.any_key();
+                succeeded(self.bucket.counter(key).add(1).send().await)
+            }
+            Operation::SetField => {
+                let (key, value) = (self.any_key(), workload.values.any(&mut self.random));
+                let field = format!("field-{}", self.random.random_range(0..MAP_FIELDS));
+                succeeded(self.bucket.map(key).update().set(field, value).send().await)
+            }
+            Operation::Transaction => self.transact(workload).await,
         }
+    }
+
+    fn any_key(&mut self) -> String {
+        self.space.name(self.space.any(&mut self.random))
+    }
+
+    async fn transact(&mut self, workload: &Workload) -> Result<(), String> {
+        let first = self.space.any(&mut self.random);
+        let numbers = [first, self.space.other(first, &mut self.random)];
+        let items =
+            numbers.map(|number| self.bucket.item(self.space.name(number)).put(workload.values.any(&mut self.random)));
+        succeeded(self.bucket.client().transact(items).send().await)
+    }
+
+    async fn query(&mut self, workload: &Workload) -> Result<(), String> {
+        let (partition_key, len) = self.space.group_of(self.space.any(&mut self.random));
+        let page = self.bucket.query(partition_key).limit(QUERY_ITEMS).page().await.map_err(|error| kind_of(&error))?;
+        if page.items.len() as u64 != len {
+            return Err("NotFound".to_owned());
+        }
+        page.items.into_iter().try_for_each(|item| check(Ok(item.object), workload).map(drop))
+    }
+
+    async fn scan(&mut self, workload: &Workload) -> Result<(), String> {
+        let (start, limit) = (self.any_key(), self.random.random_range(1..=SCAN_KEYS_MAX));
+        let scan = self.bucket.scan().prefix(self.space.prefix()).start(start).limit(limit);
+        let page = scan.page().await.map_err(|error| kind_of(&error))?;
+        if page.keys.is_empty() {
+            return Err("NotFound".to_owned());
+        }
+        self.get_all(page.keys, workload).await
+    }
+
+    async fn get_all(&self, keys: Vec<Bytes>, workload: &Workload) -> Result<(), String> {
+        for read in self.bucket.get_batch(keys).await {
+            check(read, workload)?;
+        }
+        Ok(())
     }
 
     async fn put(&mut self, workload: &Workload) -> Result<(), String> {
@@ -84,21 +139,18 @@ impl Worker {
     }
 
     async fn modify(&mut self, workload: &Workload) -> Result<(), String> {
-        let (_, number) = self.own.write_next(&mut self.random);
+        let number = self.space.any(&mut self.random);
         let read = self.get(number, workload).await?;
         self.write(number, read.context, workload).await.map(drop)
     }
 
     /// Lists some keys, which come in the order of their hashes, and reads them.
-    async fn scan(&mut self, workload: &Workload) -> Result<(), String> {
+    async fn list(&mut self, workload: &Workload) -> Result<(), String> {
         let limit = self.random.random_range(1..=SCAN_KEYS_MAX);
         let page = self.bucket.list().cursor(self.cursor.clone()).limit(limit);
         let page = page.page().await.map_err(|error| kind_of(&error))?;
         self.cursor = page.next.unwrap_or_default();
-        for read in self.bucket.get_batch(page.keys).await {
-            check(read, workload)?;
-        }
-        Ok(())
+        self.get_all(page.keys, workload).await
     }
 
     async fn write(&mut self, number: u64, context: Context, workload: &Workload) -> Result<Context, String> {
@@ -112,6 +164,10 @@ impl Worker {
         let read = self.bucket.get(self.space.name(number)).send().await;
         check(read, workload)
     }
+}
+
+fn succeeded<T>(outcome: Result<T, Error>) -> Result<(), String> {
+    outcome.map(drop).map_err(|error| kind_of(&error))
 }
 
 /// Fails unless the object has a value of the size that this run writes.

@@ -15,6 +15,9 @@ use crate::error::failure::Failure;
 use crate::removal::delete_keys;
 use crate::request_options::RequestOptions;
 
+/// Default bucket of the benchmark, separate from the buckets with real data.
+pub const OWN_BUCKET: &str = "cartwheel-bench";
+
 /// Maximum number of puts in flight while the keys are loaded: enough to keep the nodes busy.
 const LOAD_PUTS_MAX: usize = 512;
 
@@ -29,6 +32,8 @@ pub struct Workload {
     pub keys: u64,
     /// Key prefix, if the keys of an earlier run are to be reused.
     pub names: Option<String>,
+    /// At most one for each connection.
+    pub threads: u32,
     pub connections: u32,
     /// Operations in flight on one connection.
     pub depth: u32,
@@ -51,7 +56,11 @@ pub struct Values {
 impl Workload {
     /// Whether all keys must be written before the run, as needed for reads, skewed writes and reusable keys.
     pub fn loads_first(&self) -> bool {
-        let reads = [Operation::Get, Operation::Modify, Operation::Scan];
+        // Such keys have no plain values, and a write needs no context.
+        if self.mix.has(&[Operation::Increment, Operation::SetField, Operation::Transaction]) {
+            return false;
+        }
+        let reads = [Operation::Get, Operation::Modify, Operation::List, Operation::Scan, Operation::Query];
         self.mix.has(&reads) || self.zipf.is_some() || self.names.is_some()
     }
 

@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use cartwheel::limits::VALUE_LEN_CEILING;
@@ -28,18 +30,19 @@ const THETA_MAX: f64 = 10.0;
 /// By default the loop is closed: each of connections × depth workers sends its next request after the
 /// reply to the last one. With --rate the loop is open: operations are due at fixed times, and latency
 /// counts from the due time; operations that were due but never started are errors. Errors are counted
-/// by kind and do not change the exit code.
+/// by kind; the exit code is 3 if no operation has succeeded. Ctrl-C ends the run early, with the figures so far.
+/// With `-o json`, the report also has the versions, the settings and each second.
 ///
-/// A run creates a bucket `cartwheel-bench-NUMBER` with the default policy, and deletes it afterwards; both need a
-/// majority of the members. With --bucket, it deletes its keys from that bucket instead. With --names or --keep, the
-/// keys stay, by default in the bucket `cartwheel-bench`, which is created if it is missing.
+/// A run creates a bucket `cartwheel-bench-NUMBER` of the kind that its workload needs, and deletes it afterwards.
+/// With --bucket, it deletes its keys from that bucket instead. With --names or --keep, the keys stay, by default in
+/// the bucket `cartwheel-bench` or `cartwheel-bench-WORKLOAD`, which is created if it is missing.
 #[derive(Debug, Args)]
 pub struct Bench {
     /// Kind of operations
     #[arg(long, value_enum, default_value_t = WorkloadKind::Mixed)]
     workload: WorkloadKind,
-    /// Run a YCSB core workload instead of --workload, with YCSB's key skew. Unlike in YCSB, each key has one writer,
-    /// and each scan continues where the last one ended
+    /// Run a YCSB core workload instead of --workload, with YCSB's skew of reads and writes. An update reads the key's
+    /// context first. Unlike in YCSB, each scan continues where the last one ended
     #[arg(long, value_name = "WORKLOAD", value_enum, conflicts_with = "workload")]
     ycsb: Option<Ycsb>,
     /// Length of the values, in bytes
@@ -58,6 +61,9 @@ pub struct Bench {
     #[arg(long, value_name = "NUMBER", default_value_t = 50,
           value_parser = whole_number::between::<u32>(1, CONNECTIONS_MAX))]
     connections: u32,
+    /// Number of threads, among which the connections are divided [default: half the cores, since nodes may run here]
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, CONNECTIONS_MAX))]
+    threads: Option<u32>,
     /// Number of operations in flight on each connection
     #[arg(long, value_name = "NUMBER", default_value_t = 1,
           value_parser = whole_number::between::<u32>(1, DEPTH_MAX))]
@@ -99,11 +105,18 @@ fn theta(text: &str) -> Result<f64, String> {
 impl Bench {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let log = self.histogram_log.clone();
-        let workload = self.workload()?;
+        let workload = Arc::new(self.workload()?);
         let intervals = Intervals::new(log.as_deref(), io::stderr().is_terminal())?;
         let run = bench::run(target, &workload, intervals, output::note);
         let report = connection::block_on(run)?;
-        Ok(output::show(format, &report, |report| report.as_text())?)
+        output::show(format, &report, |report| report.as_text())?;
+        if report.is_interrupted {
+            return Err(Failure::Exited(bench::INTERRUPTED));
+        }
+        if report.operations == 0 {
+            return Err(Failure::NothingMeasured { errors: report.errors });
+        }
+        Ok(())
     }
 
     fn workload(self) -> Result<Workload, Failure> {
@@ -111,10 +124,12 @@ impl Bench {
         let (bucket, cleanup) = match (self.bucket, self.keep || self.names.is_some()) {
             (Some(bucket), true) => (bucket, Cleanup::Nothing),
             (Some(bucket), false) => (bucket, Cleanup::Keys),
-            (None, true) => (bench::OWN_BUCKET.to_owned(), Cleanup::Nothing),
+            (None, true) => (mix.own_bucket(), Cleanup::Nothing),
             (None, false) => (format!("{}-{:08x}", bench::OWN_BUCKET, rand::random::<u32>()), Cleanup::Bucket),
         };
+        let half_the_cores = available_parallelism().map_or(1, |cores| cores.get().div_ceil(2) as u32);
         let workload = Workload {
+            threads: self.threads.unwrap_or(half_the_cores).min(self.connections),
             bucket,
             cleanup,
             keys: self.keys,

@@ -71,6 +71,8 @@ pub enum Failure {
     /// A node of a local cluster runs but does not serve.
     #[error("{node} was not ready within {waited:?}: see its log")]
     NeverServed { node: String, waited: Duration },
+    #[error("no operation has succeeded, and {errors} have failed: the report counts them by kind")]
+    NothingMeasured { errors: u64 },
     #[error("all nodes have ended")]
     AllEnded,
     #[error(transparent)]
