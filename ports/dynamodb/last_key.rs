@@ -1,7 +1,7 @@
 //! The `LastEvaluatedKey` of a page that ends at a key without an item, which only the stored key can tell.
 
 use bytes::Bytes;
-use cartwheel::table::{Index, KeyAttribute, TableSchema};
+use cartwheel::table::{Index, KeyAttribute, KeyType, TableSchema};
 use cartwheel_items::{Item, Value, key_attributes};
 
 use crate::keys::{entry_sort_bytes, parse_entry};
@@ -22,6 +22,19 @@ pub fn of_entry(schema: &TableSchema, index: &Index, partition: &Value, entry: &
     Some(item)
 }
 
+/// The key attributes, of the table and of a local index, of an item that the index lacks. A Scan ignores the value of
+/// the index's sort key.
+pub fn of_unindexed_item(schema: &TableSchema, index: &Index, key: &[u8]) -> Option<Item> {
+    let (mut item, attribute) = (of_item(schema, key)?, index.key.sort.as_ref()?);
+    let any = match attribute.key_type {
+        KeyType::String => Value::String("0".to_owned()),
+        KeyType::Number => Value::Number("0".parse().ok()?),
+        KeyType::Binary => Value::Binary(b"0"[..].into()),
+    };
+    item.entry(attribute.name.clone()).or_insert(any);
+    Some(item)
+}
+
 fn insert(item: &mut Item, attribute: &KeyAttribute, bytes: &[u8]) -> Option<()> {
     item.insert(attribute.name.clone(), Value::from_key_bytes(attribute.key_type, bytes)?);
     Some(())
@@ -29,7 +42,6 @@ fn insert(item: &mut Item, attribute: &KeyAttribute, bytes: &[u8]) -> Option<()>
 
 #[cfg(test)]
 mod tests {
-    use cartwheel::table::KeyType;
 
     use super::*;
     use crate::keys::tests::schema;

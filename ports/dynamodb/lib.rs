@@ -21,6 +21,7 @@ mod port;
 mod reads;
 mod retries;
 mod rules;
+mod scans;
 mod session;
 mod signature;
 mod store;

@@ -1,5 +1,4 @@
-//! Queries and Scans of a table or an index. A read goes on until its page is full or its range ends. Only a query
-//! may also end for its time.
+//! Queries of a table or an index. A query goes on until its page is full, its range ends, or its time is over.
 
 use std::time::Duration;
 
@@ -7,11 +6,11 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::SORT_KEY_SEPARATOR;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel::message::client::{QueriedItem, Query, RequestError, Scan};
+use cartwheel::message::client::{QueriedItem, Query, RequestError};
 use cartwheel::table::Index;
 use cartwheel_actors::QuerySource;
 use cartwheel_dynamodb_api::{Range, Read, Wants};
-use cartwheel_items::{Item, SortCondition, Value, has_key};
+use cartwheel_items::{Item, SortCondition, Value};
 use tokio::time::{Instant, timeout};
 
 use crate::index_entries::{Entry, ITEMS_AT_ONCE, IndexEntries, NamedItem, Stale, outline_of};
@@ -25,12 +24,6 @@ const REMOVAL_TIME: Duration = Duration::from_millis(100);
 
 /// The time after which a query that has met only deleted items, or too few others, returns its progress.
 const PROGRESS_AFTER: Duration = Duration::from_secs(5);
-
-/// A scan of small items gets more of them at once, since each round of gets wakes the threads of two owners.
-const SCAN_BYTES_AT_ONCE: usize = 256 * 1024;
-
-/// Large items may follow small ones, so one round of gets may still take this many times 400 KiB.
-const SCAN_ITEMS_AT_ONCE_MAX: usize = 64;
 
 pub struct Reader<'a, F> {
     /// The caller's role and the table's rate limit were checked before.
@@ -85,12 +78,12 @@ impl Pages {
 }
 
 /// The limit of the next page. It grows, since a long run of keys may yield no item.
-fn grown(limit: u32) -> u32 {
+pub fn grown(limit: u32) -> u32 {
     LIST_LIMIT_MAX.min(4 * limit)
 }
 
 impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
-    /// Returns the key attributes at which a query has run out of time.
+    /// Returns the key attributes at which the read has ended early.
     pub async fn run(mut self) -> Result<Option<Item>, RequestError> {
         // The stored keys have hashes, and those of an index name no table.
         let partition = match self.read.range {
@@ -100,7 +93,7 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         };
         self.session.caller.trace.name(&self.bucket.name, partition.map(Bytes::from).as_ref());
         match (self.read.range, self.read.index) {
-            (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await.map(|()| None),
+            (Range::Scan { segment, segments }, _) => self.scan(segment, segments).await,
             (Range::Query { partition, sort, is_reversed }, None) => self.query(partition, sort, is_reversed).await,
             (Range::Query { partition, sort, is_reversed }, Some(index)) => {
                 let mut range = KeyRange::of_entries(sort);
@@ -115,12 +108,12 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         }
     }
 
-    fn limit(&self) -> u32 {
+    pub(crate) fn limit(&self) -> u32 {
         self.read.limit.clamp(1, LIST_LIMIT_MAX as usize) as u32
     }
 
     /// The key of the item, or of its entry in `index`, after which the read begins.
-    fn after(&self, index: Option<&Index>) -> Option<Bytes> {
+    pub(crate) fn after(&self, index: Option<&Index>) -> Option<Bytes> {
         let item = self.read.after?;
         let key = item_key(&self.read.table.schema, item)?;
         match index {
@@ -221,14 +214,14 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         Ok(None)
     }
 
-    fn index_page(&self, index: &'a Index, keys: KeyRange) -> IndexPage<'a> {
+    pub(crate) fn index_page(&self, index: &'a Index, keys: KeyRange) -> IndexPage<'a> {
         let mut page = IndexPage::new(&self.read.table.schema, index, self.read.range, keys, self.read.limit);
         page.fetches = self.read.fetches;
         page
     }
 
     /// Adds the items of the next entries to a page, until it is full.
-    async fn fill(
+    pub(crate) async fn fill(
         &self,
         page: &mut IndexPage<'_>,
         entries: &IndexEntries<'_>,
@@ -249,73 +242,11 @@ impl<'a, F: FnMut(&[u8]) -> Wants> Reader<'a, F> {
         Ok(())
     }
 
-    fn take_page(&mut self, page: IndexPage<'_>) {
+    pub(crate) fn take_page(&mut self, page: IndexPage<'_>) {
         for stored in page.into_items() {
             if (self.take)(&stored) == Wants::NoMore {
                 break;
             }
         }
-    }
-
-    async fn scan(&mut self, segment: u32, segments: u32) -> Result<(), RequestError> {
-        let global = self.read.index.filter(|index| index.is_global);
-        let entries = IndexEntries::new(&self.session, self.bucket, &self.read.table.schema);
-        let mut range = KeyRange::of_segment(global, segment, segments);
-        if let Some(after) = self.after(global) {
-            range.skip_through(&after, false);
-        }
-        if range.is_empty() {
-            return Ok(());
-        }
-        let mut index_page = global.map(|index| self.index_page(index, range.clone()));
-        let mut scan = Scan {
-            bucket: if global.is_some() { entries.bucket.clone() } else { self.bucket.name.clone() },
-            start: range.start.into(),
-            end: range.end.unwrap_or_default().into(),
-            limit: self.limit(),
-            ..Scan::default()
-        };
-        loop {
-            let page = self.session.scan(&scan).await?;
-            let is_full = match &mut index_page {
-                Some(index_page) => {
-                    self.fill(index_page, &entries, &entries.read(page.keys).await?).await?;
-                    index_page.is_full()
-                }
-                None => self.take_items(&page.keys).await? == Wants::NoMore,
-            };
-            if is_full || page.next.is_empty() {
-                if let Some(index_page) = index_page {
-                    self.take_page(index_page);
-                }
-                return Ok(());
-            }
-            scan.cursor = page.next;
-            scan.limit = grown(scan.limit);
-        }
-    }
-
-    async fn take_items(&mut self, mut keys: &[Bytes]) -> Result<Wants, RequestError> {
-        let (mut at_once, mut longest) = (ITEMS_AT_ONCE, 1);
-        while let Some(some) = keys.split_off(..at_once.min(keys.len()))
-            && !some.is_empty()
-        {
-            for got in self.session.as_node().get_all(&self.bucket.name, some.to_vec()).await? {
-                let Some(stored) = got.values.first() else {
-                    continue;
-                };
-                longest = longest.max(stored.value.len());
-                at_once = (SCAN_BYTES_AT_ONCE / longest).clamp(ITEMS_AT_ONCE, SCAN_ITEMS_AT_ONCE_MAX);
-                if let Some(local) = self.read.index
-                    && !has_key(&outline_of(&self.read.table.schema, &stored.value)?.attributes, &local.key)
-                {
-                    continue;
-                }
-                if (self.take)(&stored.value) == Wants::NoMore {
-                    return Ok(Wants::NoMore);
-                }
-            }
-        }
-        Ok(Wants::More)
     }
 }

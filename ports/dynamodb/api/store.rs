@@ -181,8 +181,8 @@ pub trait Store {
     /// after the read's limit, or after [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES). The items of a global index may lack
     /// the attributes that the index doesn't project.
     ///
-    /// A query may also end for its time, behind very many deleted items. It then returns the key attributes after which
-    /// the next read begins.
+    /// A query may also end behind very many deleted items, and a scan of a local index behind very many items that the
+    /// index lacks. The read then returns the key attributes after which the next read begins.
     async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error>;
 
     /// Applies writes to distinct items, each by itself.
