@@ -13,6 +13,7 @@ use crate::gossip::messages::probe::*;
 use crate::key::BucketId;
 use crate::message::client::{BucketSize, ClusterDescription};
 use crate::message::{Kind, Message};
+use crate::replica::list_messages::*;
 use crate::replica::messages::*;
 use crate::replica::query_messages::*;
 use crate::ring::layout::paxos::{Ballot, Promise, Refused};

@@ -180,7 +180,7 @@ impl Engine {
         }
     }
 
-/// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
+    /// A value as RocksDB stores it: a stub is not replaced by its blob, and a pack is not split.
     pub(crate) fn stored_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let options = match family {
             // A scan gets the keys of a partition key one after the other, and would decompress their block for each.
@@ -397,7 +397,7 @@ impl Journal for Arc<Engine> {
             }
         }
         let insert = self.inserts.as_ref().map(|all| all.begin(joined.len(), || self.db.latest_sequence_number()));
-let written = self.db.write_opt(joined, &self.unsynced);
+        let written = self.db.write_opt(joined, &self.unsynced);
         drop(insert);
         written.map_err(|error| failed(StoreOperation::Write, error))?;
         for bulk in bulks {

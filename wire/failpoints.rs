@@ -51,7 +51,13 @@ planted_bugs! {
     WaitForDeadClient,
     /// A listing asks one owner of each partition, whatever r is.
     ListOneOwner,
-    /// A listing shows the keys of other buckets too.
+    /// An owner confirms the leaves of a listing, whatever its own sums are.
+    ConfirmOtherSums,
+    /// A listing returns the values of the first owner, whatever the others have.
+    ListValuesOfOneOwner,
+    /// A listing shows a key that one owner has deleted, without a get.
+    ListDisputedKeys,
+/// A listing shows the keys of other buckets too.
     ListOtherBuckets,
     /// A page of a listing has one key more than its limit.
     OverfillAPage,

@@ -1,31 +1,41 @@
 //! Key listing: reads this node's keys, and assembles pages for clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use cartwheel::coordination::listing::{IndexWalk, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::coordination::listing::{IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
 use cartwheel::counters::OutcomeCounters;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME};
-use cartwheel::message::client::{List, Listed, RequestError, Scan, Scanned};
-use cartwheel::node::NodeId;
-use cartwheel::replica::messages::{
-    ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaScan, ReplicaScanned,
+use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME, LIST_PAGE_TIME, RANGE_BYTES_MAX};
+use cartwheel::message::client::{
+    Get, Got, List, ListItems, Listed, ListedItems, QuorumOptions, RequestError, Scan, Scanned,
 };
+use cartwheel::node::NodeId;
+use cartwheel::replica::ListStart;
+use cartwheel::replica::list_messages::{ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead};
+use cartwheel::replica::messages::{ReplicaScan, ReplicaScanned};
 use cartwheel::ring::Ring;
 use cartwheel::store::{RangeRead, SliceId};
-use cartwheel::time::WallTime;
+use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ContextSecret;
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
 use crate::cluster::{KnownBuckets, SyncBuckets};
-use crate::gossip::{ClusterClock, MonitorHandle};
+use crate::gossip::ClusterClock;
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
 use crate::shard::ShardDispatcher;
+
+/// The most gets at a time for keys that some owner has deleted, and the most bytes that their values may have.
+const DISPUTED_AT_ONCE: usize = 64;
+const DISPUTED_BYTES: usize = 16 << 20;
 
 #[derive(Clone)]
 pub struct Listings {
@@ -60,6 +70,15 @@ impl Listings {
                 listed
             }
         });
+        let own = self.clone();
+        router.route_within(move |list: ListItems, wait| {
+            let own = own.clone();
+            async move {
+                let listed = own.items(list, wait).await;
+                own.outcomes.lock().count(&listed);
+                listed
+            }
+        });
         self.scan_routes(router);
 
         let own = self.clone();
@@ -71,20 +90,123 @@ impl Listings {
     }
 
     async fn page(&self, list: List, wait: Duration) -> Result<Listed, RequestError> {
+        let began = self.clock.now();
+        let mut listing = self.begin(list, wait).await?;
+        let (mut listed, disputed) = self.walk(&mut listing, wait).await?.into_keys();
+        self.drop_deleted(listing.bucket(), &mut listed.keys, &disputed, (began, wait)).await;
+        Ok(listed)
+    }
+
+    async fn items(&self, list: ListItems, wait: Duration) -> Result<ListedItems, RequestError> {
+        let ListItems { bucket, cursor, limit } = list;
+        let mut listing = self.begin(List { bucket, cursor, limit }, wait).await?.of_values();
+        let page = self.walk(&mut listing, wait).await?;
+        let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
+        Ok(page.into_items(listing.bucket(), now, &self.secret))
+    }
+
+    async fn begin(&self, mut list: List, wait: Duration) -> Result<Listing, RequestError> {
         let ring = self.buckets.ring_of(&list.bucket).await?;
-        let (peers, clock) = (self.peers.clone(), Arc::clone(&self.clock));
-        list_page(ring, peers, &self.shards.monitor, clock, self.secret.clone(), list, wait).await
+        list.cursor = self.secret.open_cursor(&list.cursor)?;
+        Listing::begin(ring, self.node, &list, self.clock.now(), wait)
+    }
+
+    async fn walk(&self, listing: &mut Listing, wait: Duration) -> Result<ListedPage, RequestError> {
+        let (Self { peers, clock, .. }, monitor) = (self, &self.shards.monitor);
+        let mut in_flight = FuturesUnordered::new();
+        let mut batches = BTreeMap::<NodeId, Vec<ReplicaList>>::new();
+        listing.avoid_unhealthy(&monitor.ranking.current());
+        loop {
+            match listing.step(clock.now()) {
+                ListingStep::Done(mut page) => {
+                    page.next = self.secret.seal_cursor(&page.next);
+                    return Ok(page);
+                }
+                ListingStep::Failed(error) => return Err(error),
+                ListingStep::Ask(owner, list) => batches.entry(owner).or_default().push(list),
+                ListingStep::Wait(until) => {
+                    for (owner, lists) in std::mem::take(&mut batches) {
+                        in_flight.push(ask(peers, owner, lists, wait));
+                    }
+                    let wait = until.since(clock.now());
+                    let awaited = listing.awaited();
+                    let answered = tokio::select! {
+                        biased;
+                        answered = tokio::time::timeout(wait, in_flight.next()) => answered.ok().flatten(),
+                        () = monitor.any_unhealthy(&awaited) => None,
+                    };
+                    for (owner, list, reply) in answered.unwrap_or_default() {
+                        listing.answered(owner, &list, reply);
+                    }
+                    listing.avoid_unhealthy(&monitor.ranking.current());
+                }
+            }
+        }
+    }
+
+    /// Removes the disputed keys in which a get finds no value. A key stays if its get fails: a listing omits no key.
+    async fn drop_deleted(
+        &self,
+        bucket: &Bucket,
+        keys: &mut Vec<Bytes>,
+        disputed: &[Bytes],
+        (began, wait): (Moment, Duration),
+    ) {
+        if disputed.is_empty() || failpoints::is_planted(PlantedBug::ListDisputedKeys) {
+            return;
+        }
+        let deadline = began.after(wait - wait / 10).min(self.clock.now().after(2 * LIST_PAGE_TIME));
+        let mut deleted = BTreeSet::new();
+        let at_once = (DISPUTED_BYTES / (bucket.value_len_max as usize).max(1)).clamp(1, DISPUTED_AT_ONCE);
+        for some in disputed.chunks(at_once) {
+            let gets = self.get_each(bucket, some.to_vec(), deadline);
+            let Ok(replies) = tokio::time::timeout(deadline.since(self.clock.now()), gets).await else {
+                break;
+            };
+            for (key, got) in some.iter().zip(replies) {
+                if got.is_ok_and(|got| got.values.is_empty()) {
+                    deleted.insert(key);
+                }
+            }
+        }
+        keys.retain(|key| !deleted.contains(key));
+    }
+
+    /// Reads keys on which the owners have not agreed.
+    pub(super) async fn get_each(
+        &self,
+        bucket: &Bucket,
+        keys: Vec<Bytes>,
+        deadline: Moment,
+    ) -> Vec<Result<Got, RequestError>> {
+        let mut gets = Vec::with_capacity(keys.len());
+        for key in keys {
+            // The key may be absent from the owners that a fallback stands in for.
+            let options = QuorumOptions { strict: true, ..QuorumOptions::default() };
+            gets.push(KeyRequest::Get(Get {
+                bucket: bucket.name.clone(),
+                key,
+                context: Bytes::new(),
+                options,
+                part: None,
+            }));
+        }
+        let replies = self.shards.ask_all(gets, deadline, None).await;
+        replies.into_iter().map(|reply| reply?.into_got().map_err(RequestError::bad_reply)).collect()
     }
 
     async fn keys_of_partitions(self, ReplicaLists { lists }: ReplicaLists) -> Result<ReplicaListsRead, RequestError> {
         let until = self.clock.now().after(LIST_OWNER_TIME);
-        let mut wanted = lists.first().map_or(0, |list| list.limit.min(LIST_LIMIT_MAX) as usize);
-        let mut outcomes = Vec::new();
+        let mut wanted = lists.first().map_or(0, |list| list.limit.min(LIST_LIMIT_MAX));
+        let (mut outcomes, mut bytes) = (Vec::new(), 0);
         for list in lists {
-            let outcome = self.keys_here(list).await;
-            wanted = wanted.saturating_sub(outcome.as_ref().map_or(0, |listed| listed.keys.len()));
+            let outcome = self.keys_here(ReplicaList { limit: list.limit.min(wanted), ..list }).await;
+            if let Ok(listed) = &outcome {
+                wanted = wanted.saturating_sub(listed.keys.len() as u32);
+                bytes += listed.records.iter().map(Bytes::len).sum::<usize>();
+            }
             outcomes.push(outcome);
-            if wanted == 0 || self.clock.now() >= until {
+            if wanted == 0 || bytes >= RANGE_BYTES_MAX || self.clock.now() >= until {
                 break;
             }
         }
@@ -103,15 +225,31 @@ impl Listings {
             return Err(RequestError::NotServing { node: self.node, cause });
         }
         let bucket = list.bucket;
-        let owner_scan = OwnerScan::new(list, keyspace);
-        let range = owner_scan.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
+        let (owner_scan, node) = (Arc::new(OwnerScan::new(list, keyspace)), self.node);
+        let (scan, snapshot) = (Arc::clone(&owner_scan), self.ring.clone());
+        let start = self
+            .shards
+            .at_replica(slice, move |at| at.machine.begin_listing((&snapshot.read(), node), slice, scan.list()));
+        let mut start = start.await.unwrap_or_else(|_| ListStart::unknown());
+        let range = owner_scan.range(&start.buckets, ring.layout().partition_bits());
         let is_empty = range.from >= range.until;
         let all =
             if is_empty { RangeRead { entries: Vec::new(), whole: true } } else { self.reader.read(range).await? };
         let now = self.time_of_expiry(&ring, bucket);
         owner_scan.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.
-        Ok(owner_scan.answer(self.ring.read().layout().view(), all, now))
+        let mut listed = owner_scan.answer(self.ring.read().layout().view(), all, now);
+        listed.sums = std::mem::take(&mut start.sums);
+        let has_sums_to_check = owner_scan.list().is_to_first() && !listed.sums.is_empty();
+        if is_empty || !owner_scan.list().wants_values() && !has_sums_to_check {
+            return Ok(listed);
+        }
+        let snapshot = self.ring.clone();
+        let judged = self.shards.at_replica(slice, move |at| {
+            at.machine.end_listing((&snapshot.read(), node), (slice, owner_scan.list()), &start, &mut listed);
+            listed
+        });
+        judged.await
     }
 
     fn time_of_expiry(&self, ring: &Ring, bucket: BucketId) -> WallTime {
@@ -126,48 +264,6 @@ impl Listings {
             self.peers.nodes().for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
             RequestError::UnknownBucket { name: format!("id {}", bucket.0) }
         })
-    }
-}
-
-/// Lists one page of a bucket's keys within `wait`.
-pub async fn list_page(
-    ring: Arc<Ring>,
-    peers: Peers,
-    monitor: &MonitorHandle,
-    clock: Arc<dyn Clock>,
-    secret: ContextSecret,
-    mut list: List,
-    wait: Duration,
-) -> Result<Listed, RequestError> {
-    list.cursor = secret.open_cursor(&list.cursor)?;
-    let mut listing = Listing::begin(ring, peers.own(), &list, clock.now(), wait)?;
-    let mut in_flight = FuturesUnordered::new();
-    let mut batches = BTreeMap::<NodeId, Vec<ReplicaList>>::new();
-    listing.avoid_unhealthy(&monitor.ranking.current());
-    loop {
-        match listing.step(clock.now()) {
-            ListingStep::Done(listed) => {
-                return Ok(Listed { next: secret.seal_cursor(&listed.next), ..listed });
-            }
-            ListingStep::Failed(error) => return Err(error),
-            ListingStep::Ask(owner, list) => batches.entry(owner).or_default().push(list),
-            ListingStep::Wait(until) => {
-                for (owner, lists) in std::mem::take(&mut batches) {
-                    in_flight.push(ask(&peers, owner, lists, wait));
-                }
-                let wait = until.since(clock.now());
-                let awaited = listing.awaited();
-                let answered = tokio::select! {
-                    biased;
-                    answered = tokio::time::timeout(wait, in_flight.next()) => answered.ok().flatten(),
-                    () = monitor.any_unhealthy(&awaited) => None,
-                };
-                for (owner, list, reply) in answered.unwrap_or_default() {
-                    listing.answered(owner, &list, reply);
-                }
-                listing.avoid_unhealthy(&monitor.ranking.current());
-            }
-        }
     }
 }
 
@@ -202,10 +298,12 @@ impl Listings {
     }
 
     pub(super) async fn scan_page(&self, scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
+        let began = self.clock.now();
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, self.node, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
+        let request = page.request.clone();
         let ask = |node| {
-            let reply = self.peers.call_within(node, page.request.clone(), wait - wait / 10);
+            let reply = self.peers.call_within(node, request.clone(), wait - wait / 10);
             async move { (node, reply.await) }
         };
         let (mut replies, mut is_busy): (FuturesUnordered<_>, _) = (page.nodes().into_iter().map(ask).collect(), false);
@@ -220,10 +318,18 @@ impl Listings {
                 }
             }
             if page.incomplete().is_empty() {
-                return Ok(page.finish());
+                is_busy = false;
+                break;
             }
         }
-        if is_busy { Err(RequestError::overloaded()) } else { Ok(page.finish()) }
+        if is_busy {
+            return Err(RequestError::overloaded());
+        }
+        drop(replies);
+        let mut scanned = page.finish();
+        let disputed = Vec::from_iter(scanned.keys.iter().filter(|key| page.is_disputed(key)).cloned());
+        self.drop_deleted(page.bucket(), &mut scanned.keys, &disputed, (began, wait)).await;
+        Ok(scanned)
     }
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {

@@ -4,11 +4,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cartwheel::coordination::KeyRequest;
 use cartwheel::coordination::query::{Found, PrefixScan, QueryPage, QueryRound};
 use cartwheel::gossip::failure::LATE_AFTER;
-use cartwheel::message::client::{Get, Got, Queried, Query, QuorumOptions, RequestError, Scan, Scanned};
+use cartwheel::message::client::{Queried, Query, RequestError, Scan, Scanned};
 use cartwheel::node::NodeId;
 use cartwheel::replica::OwnerQuery;
 use cartwheel::replica::query_messages::{ReplicaQueried, ReplicaQuery, TombstonesConfirm};
@@ -137,7 +135,8 @@ impl Queries {
                 if keys.is_empty() || is_out_of_time(page)? {
                     break;
                 }
-                page.add_gets(self.get_all(page, keys, deadline).await?);
+                let replies = self.lists.get_each(page.bucket(), keys, deadline).await;
+                page.add_gets(replies.into_iter().collect::<Result<_, _>>()?);
             }
         }
         Ok(())
@@ -180,19 +179,6 @@ impl Queries {
                 Err(_) => is_late = true,
             }
         }
-    }
-
-    /// Reads the keys on which the owners have not agreed.
-    async fn get_all(&self, page: &QueryPage, keys: Vec<Bytes>, deadline: Moment) -> Result<Vec<Got>, RequestError> {
-        let mut gets = Vec::with_capacity(keys.len());
-        for key in keys {
-            let bucket = page.bucket().name.clone();
-            // The key may be absent from the owners that a fallback stands in for.
-            let options = QuorumOptions { strict: true, ..QuorumOptions::default() };
-            gets.push(KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: None }));
-        }
-        let replies = self.lists.shards.ask_all(gets, deadline, None).await;
-        replies.into_iter().map(|reply| reply?.into_got().map_err(RequestError::bad_reply)).collect()
     }
 
     async fn find_dead_ranges(&self, request: TombstonesConfirm) -> Result<(), RequestError> {

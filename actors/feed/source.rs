@@ -12,7 +12,7 @@ use cartwheel::feed::messages::{Changes, ChangesRead, FeedId, Wanted};
 use cartwheel::key::PartitionId;
 use cartwheel::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::RequestError;
-use cartwheel::replica::messages::ReplicaList;
+use cartwheel::replica::list_messages::ReplicaList;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Range, RangeRead, SliceId, StoredKey, successor};
 use cartwheel::version::Record;
@@ -146,7 +146,7 @@ impl Source<'_> {
         let mut bytes = 0;
         for &partition in partitions {
             let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), keyspace }).await;
-            let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };
+            let list = ReplicaList { bucket, partition, after: Bytes::new(), limit, terms: None };
             let all = OwnerScan::new(list, keyspace).range(&leaves, self.node.partition_bits());
             let range = Range { from: all.from.max(keys.start.clone()), until: all.until.min(keys.end.clone()), ..all };
             let read = self.read(Some(range)).await?;

@@ -11,7 +11,9 @@ use cartwheel::cluster::auth::{audited, bucket_of};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX, WATCH_BYTES_MAX};
 use cartwheel::message::client::{AskExtension, GetSnapshot, HistoryRead, Transact};
-use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
+use cartwheel::message::client::{
+    Get, List, ListItems, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch,
+};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::{BACKUP_VERSIONS, PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::message::{Kind, Message, decode_exact, encode_as};
@@ -137,7 +139,7 @@ impl Services {
                     ..self.envelope(remaining_ms)
                 };
                 let _page = match kind {
-                    List::KIND | Scan::KIND | Query::KIND => {
+                    List::KIND | ListItems::KIND | Scan::KIND | Query::KIND => {
                         Some(caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?)
                     }
                     HistoryRead::KIND => {
@@ -164,7 +166,7 @@ impl Services {
         let page = match kind {
             Query::KIND => "query",
             Scan::KIND => "scan",
-            List::KIND => "list",
+            List::KIND | ListItems::KIND => "list",
             Transact::KIND | GetSnapshot::KIND => {
                 return caller.trace.count(|costs| costs.transactions_us += micros(duration));
             }
@@ -187,7 +189,7 @@ impl Services {
     /// A page of a listing or a query counts as one request for the rate limit of its bucket.
     pub(super) fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         let ShardDispatcher { ring, meter, clock, .. } = &*self.shards;
-        if matches!(kind, List::KIND | Scan::KIND | Query::KIND)
+        if matches!(kind, List::KIND | ListItems::KIND | Scan::KIND | Query::KIND)
             && let Some(name) = bucket
             && let Ok(bucket) = ring.read().bucket(name)
         {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket as Policy;
+use cartwheel::message::hello::VERSION_OF_2_0;
 use cartwheel_client::{Bucket, Error, Object};
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
@@ -111,13 +112,22 @@ impl Export {
     ) -> Result<Vec<u16>, Failure> {
         let mut incomplete = Vec::new();
         let batches = Batches::default();
-        let mut pages = bucket.list().pages();
+        let lists_values = bucket.client().cluster().await?.version >= VERSION_OF_2_0;
+        let mut pages = if lists_values { bucket.list().values() } else { bucket.list() }.pages();
         while let Some(page) = pages.try_next().await? {
             incomplete.extend(page.incomplete);
             // A partition that spans several pages is reported once per page.
             incomplete.dedup();
             let place = sink.place();
-            let read = batches.read(bucket, page.keys).buffer_unordered(self.concurrency.into()).flatten();
+            let (mut objects, mut known, mut unknown) = (page.objects.into_iter(), Vec::new(), Vec::new());
+            for key in page.keys {
+                match objects.next().flatten() {
+                    Some(object) => known.push((key, Ok(object))),
+                    None => unknown.push(key),
+                }
+            }
+            let got = batches.read(bucket, unknown).buffer_unordered(self.concurrency.into()).flatten();
+            let read = stream::iter(known).chain(got);
             let placed = read.map(|read| placed(place.clone(), policy, read));
             let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;

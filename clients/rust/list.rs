@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::limits::LIST_LIMIT_MAX;
-use cartwheel_wire::message::client::{List as ListMessage, Listed};
+use cartwheel_wire::message::client::{List as ListMessage, ListItems, Listed, ListedItems};
 use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 
+use crate::Object;
 use crate::error::Error;
 use crate::hook::{self, Call, Reply, Request};
 use crate::shared::Target;
@@ -20,6 +21,7 @@ pub struct List {
     cursor: Bytes,
     limit: u32,
     timeout: Option<Duration>,
+    has_values: bool,
 }
 
 /// One page of a listing, in the order of the keys' hashes.
@@ -28,6 +30,8 @@ pub struct List {
 pub struct Page {
     /// The keys.
     pub keys: Vec<Bytes>,
+    /// With [`List::values`], what a get of each key returns; `None` where only a get can tell. Otherwise empty.
+    pub objects: Vec<Option<Object>>,
     /// Cursor of the next page, if there is one.
     pub next: Option<Bytes>,
     /// Partitions of this page for which fewer than r owners replied: their keys may be missing.
@@ -37,13 +41,20 @@ pub struct Page {
 impl From<Listed> for Page {
     fn from(listed: Listed) -> Self {
         let next = Some(listed.next).filter(|next| !next.is_empty());
-        Self { keys: listed.keys, next, incomplete: listed.incomplete }
+        Self { keys: listed.keys, objects: Vec::new(), next, incomplete: listed.incomplete }
+    }
+}
+
+impl From<ListedItems> for Page {
+    fn from(ListedItems { items, next, incomplete }: ListedItems) -> Self {
+        let (keys, objects) = items.into_iter().map(|item| (item.key, item.got.map(Object::from))).unzip();
+        Self { objects, ..Listed { keys, next, incomplete }.into() }
     }
 }
 
 impl List {
     pub(crate) fn new(target: Target) -> Self {
-        Self { target, cursor: Bytes::new(), limit: LIST_LIMIT_MAX, timeout: None }
+        Self { target, cursor: Bytes::new(), limit: LIST_LIMIT_MAX, timeout: None, has_values: false }
     }
 
     /// Sets the cursor to start from, which is the `next` field of an earlier page.
@@ -58,6 +69,12 @@ impl List {
         self
     }
 
+    /// Makes the pages have [`Page::objects`] too, which costs far less than gets. Needs cluster version 4.
+    pub fn values(mut self) -> Self {
+        self.has_values = true;
+        self
+    }
+
     /// Sets the timeout of each page.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
@@ -66,14 +83,18 @@ impl List {
 
     /// Reads one page.
     pub async fn page(&self) -> Result<Page, Error> {
-        let message =
-            ListMessage { bucket: self.target.bucket.to_string(), cursor: self.cursor.clone(), limit: self.limit };
+        let (bucket, cursor, limit) = (self.target.bucket.to_string(), self.cursor.clone(), self.limit);
         let mut timeout = self.timeout;
         let ending = self.target.hook.as_ref().map(|hook| {
             let requests = vec![Request::List { cursor: &self.cursor, limit: self.limit }];
             hook.begin(Call { requests, is_batch: false, options: &mut Default::default(), timeout: &mut timeout })
         });
-        let mut page = self.target.exchange().ask(&message, self.target.time(timeout)).await.map(Page::from);
+        let (exchange, time) = (self.target.exchange(), self.target.time(timeout));
+        let mut page = if self.has_values {
+            exchange.ask(&ListItems { bucket, cursor, limit }, time).await.map(Page::from)
+        } else {
+            exchange.ask(&ListMessage { bucket, cursor, limit }, time).await.map(Page::from)
+        };
         hook::end(ending, std::slice::from_mut(&mut page), Reply::Page);
         page
     }

@@ -163,39 +163,6 @@ pub struct ForwardedItem {
 cartwheel_wire::extensible!(Refused: ReplicaPut, ReplicaPutItem, ReplicaStored, ReplicaGet, ReplicaGetItem, ReplicaGot);
 cartwheel_wire::extensible!(Refused: Forward, ForwardItem, Forwarded, ForwardedItem);
 
-/// Reads the keys of a bucket in one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaList {
-    pub bucket: BucketId,
-    pub partition: u16,
-    /// The stored key after which to start; empty to start at the beginning of the partition.
-    pub after: Bytes,
-    pub limit: u32,
-}
-
-/// Keys of one partition on one replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaListed {
-    pub view: View,
-    /// Each stored key, with true if the key has a live value.
-    pub keys: Vec<(Bytes, bool)>,
-    /// The stored key up to which this reply is complete; empty if the reply reaches the end of the partition.
-    pub through: Bytes,
-}
-
-/// Reads the keys of a bucket in several partitions, in order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaLists {
-    pub lists: Vec<ReplicaList>,
-}
-
-/// The outcomes of a prefix of the requested lists, never empty. The replica stops once it has read enough for one
-/// page.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaListsRead {
-    pub outcomes: Vec<Result<ReplicaListed, RequestError>>,
-}
-
 /// Hinted handoff: requests the next records that an owner has missed. The receiver delivers the records in
 /// [`ReplicaPut`]s before replying.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

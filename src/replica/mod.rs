@@ -27,6 +27,8 @@ mod hints;
 mod holds;
 mod key_promises;
 mod large_reads;
+pub mod list_messages;
+mod listings;
 mod loads;
 mod local_indexes;
 mod logging;
@@ -50,6 +52,7 @@ pub use command::{
     Update, WriteResult,
 };
 pub use key_promises::KeyPromises;
+pub use listings::ListStart;
 pub use local_indexes::LocalIndexes;
 pub use machine::Replica;
 pub use queries::{DeadRangeCheck, OwnerQuery};

@@ -10,8 +10,9 @@ use super::acceptor::check_stage;
 use super::machine::Replica;
 use crate::anti_entropy::gc::SliceClock;
 use crate::bucket::Bucket;
-use crate::consensus::register::{Ballot, RecoveryState};
+use crate::consensus::register::{Ballot, RecoveryState, Stage};
 use crate::failpoints::{self, PlantedBug};
+use crate::key::BucketId;
 use crate::limits::{LIST_LIMIT_MAX, QUERY_PAGE_BYTES};
 use crate::node::NodeId;
 use crate::replica::query_messages::{
@@ -29,6 +30,15 @@ pub struct QueryTerms {
     clock: SliceClock,
     /// The dead ranges that the read skips, as stored keys.
     skipped: Vec<KeyRange>,
+}
+
+/// What a range read is about.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReadScope {
+    pub(super) slice: SliceId,
+    pub(super) bucket: BucketId,
+    pub(super) stage: Stage,
+    pub(super) is_linearizable: bool,
 }
 
 /// One owner's read for a query.
@@ -74,6 +84,11 @@ impl OwnerQuery {
         }
     }
 
+    fn scope(&self) -> ReadScope {
+        let ReplicaQuery { bucket, stage, .. } = self.request;
+        ReadScope { slice: self.slice, bucket, stage, is_linearizable: self.is_linearizable }
+    }
+
     fn limit(&self) -> usize {
         self.request.limit.clamp(1, LIST_LIMIT_MAX) as usize
     }
@@ -104,7 +119,7 @@ impl DeadRangeCheck {
 impl<A: Clone> Replica<A> {
     /// The slice's state before the range read; `None` if this replica can't serve the query in the node's layout.
     pub fn query_terms(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<QueryTerms> {
-        let recovery_state = self.recovery_state_for((ring, node), query)?;
+        let recovery_state = self.recovery_state_for((ring, node), query.scope())?;
         let skips = query.request.mode == Some(QueryMode::SkipDead);
         let skipped = if skips { self.dead_ranges_of(query) } else { Vec::new() };
         Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()), skipped })
@@ -115,13 +130,14 @@ impl<A: Clone> Replica<A> {
         self.pipeline.dead.within(&query.stored, query.request.reverse, query.limit() + DEAD_RUN_MIN + 1)
     }
 
-    fn recovery_state_for(&self, (ring, node): (&Ring, NodeId), query: &OwnerQuery) -> Option<RecoveryState> {
-        let (slice, stage) = (query.slice(), query.request.stage);
+    /// How the replica's records count in a read; `None` if they don't.
+    pub(super) fn recovery_state_for(&self, (ring, node): (&Ring, NodeId), scope: ReadScope) -> Option<RecoveryState> {
+        let ReadScope { slice, bucket, stage, is_linearizable } = scope;
         // The records of a deleted bucket may be discarded already.
-        if self.failure().is_some() || ring.is_deleted(query.request.bucket) {
+        if self.failure().is_some() || ring.is_deleted(bucket) {
             return None;
         }
-        if !query.is_linearizable {
+        if !is_linearizable {
             return ring.placement(slice).owners().contains(&node).then_some(RecoveryState::Recovered);
         }
         let serves = check_stage(ring, node, slice, stage).is_ok() && self.promises().serves(slice, stage);
@@ -136,7 +152,7 @@ impl<A: Clone> Replica<A> {
         terms: QueryTerms,
         read: RangeRead,
     ) -> Option<ReplicaQueried> {
-        let recovery_state = self.recovery_state_for((ring, node), query)?;
+        let recovery_state = self.recovery_state_for((ring, node), query.scope())?;
         if terms.origin.nonce() != self.origin().nonce() {
             return None;
         }
@@ -181,15 +197,19 @@ impl<A: Clone> Replica<A> {
                 continue;
             }
             values += usize::from(!is_tombstone);
-            // The store shows records before their sync, so the state of a key with an uncommitted change is unknown.
-            let counts = self.pipeline.queued(&key).is_none()
-                && (!query.is_linearizable
-                    || self.counts_as_vote(query.slice(), Ballot::of(&record), Record::is_vote(&record)));
-            let state = if counts { state_of(&record, query.is_linearizable) } else { None };
+            let state = self.state_for_reads(&key, &record, query.is_linearizable);
             let record = if query.request.wants_values || is_tombstone { record } else { Bytes::new() };
             entries.push(QueryEntry { key: key.key(), state, record });
         }
         Some((entries, read.whole))
+    }
+
+    /// The [state](QueryEntry::state) of an intact record that a range read has found.
+    pub(super) fn state_for_reads(&self, key: &StoredKey, record: &Bytes, is_linearizable: bool) -> Option<u64> {
+        // The store shows records before their sync, so the state of a key with an uncommitted change is unknown.
+        let counts = self.pipeline.queued(key).is_none()
+            && (!is_linearizable || self.counts_as_vote(key.slice(), Ballot::of(record), Record::is_vote(record)));
+        if counts { state_of(record, is_linearizable) } else { None }
     }
 
     /// Begins to check which parts of a range are dead. The caller reads the check's range, and then calls

@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use bytes::Bytes;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketKey, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, GetSnapshot,
-    ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, SlowRequest, SlowRequests,
+    ItemAction, List, ListItems, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, SlowRequest, SlowRequests,
     SlowRequestsDescription, Transact, TransactItem, Watch,
 };
 use cartwheel::message::client::{HistoryClose, HistoryRead};
@@ -35,7 +35,7 @@ fn first_user_of_message(name: &str) -> &'static str {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
         | "BucketSizes" | "Survey" | "Ping" | "SlowRequests" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
-        "HistoryRead" | "HistoryClose" => "reader",
+        "HistoryRead" | "HistoryClose" | "ListItems" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
         // The role is that of the extension's request, and these nodes have no extension.
         "AskExtension" => "monitor",
@@ -105,6 +105,7 @@ fn body_of(name: &str) -> Bytes {
         "GetBatch" => encode(&GetBatch { items: vec![get] }),
         "PutBatch" => encode(&PutBatch { items: vec![put] }),
         "DeleteBatch" => encode(&DeleteBatch { items: vec![delete] }),
+        "ListItems" => encode(&ListItems { bucket: bucket(), cursor: context(), limit: 1 }),
         "List" => encode(&List { bucket: bucket(), cursor: context(), limit: 1 }),
         "Locate" | "Tombstone" => encode(&Locate { bucket: bucket(), key: key() }),
         "BucketCreate" => encode(&BucketCreate { bucket: BucketPolicy::default_bucket(3), request: 0 }),

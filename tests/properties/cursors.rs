@@ -9,7 +9,7 @@ use cartwheel::coordination::listing::{Listing, ListingStep};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{List, RequestError};
 use cartwheel::node::NodeId;
-use cartwheel::replica::messages::ReplicaListed;
+use cartwheel::replica::list_messages::ReplicaListed;
 use cartwheel::ring::Ring;
 use cartwheel::ring::layout::{Layout, LayoutMember};
 use cartwheel::time::Moment;
@@ -45,6 +45,7 @@ fn cursor(key: &[u8]) -> Bytes {
                     view: ring().layout().view(),
                     keys: stored.iter().map(|key| (key.clone(), true)).collect(),
                     through: stored.unwrap_or_default(),
+                    ..ReplicaListed::default()
                 };
                 listing.answered(owner, &list, Ok(listed));
             }

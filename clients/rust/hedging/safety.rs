@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cartwheel_wire::message::client::{
-    Delete, DeleteBatch, Get, GetBatch, List, Operation, Put, PutBatch, RequestError, Scan, Watch,
+    Delete, DeleteBatch, Get, GetBatch, List, ListItems, Operation, Put, PutBatch, RequestError, Scan, Watch,
 };
 use cartwheel_wire::message::{Kind, Message, decode};
 
@@ -24,7 +24,9 @@ pub(crate) fn class_of(kind: Kind, len: usize) -> Option<Class> {
         Get::KIND => Some(Class::Get),
         Put::KIND | Delete::KIND => Some(Class::Write),
         Watch::KIND => Some(Class::Watch),
-        GetBatch::KIND | PutBatch::KIND | DeleteBatch::KIND | List::KIND | Scan::KIND => Some(Class::Bulk),
+        GetBatch::KIND | PutBatch::KIND | DeleteBatch::KIND | List::KIND | ListItems::KIND | Scan::KIND => {
+            Some(Class::Bulk)
+        }
         _ => None,
     }
 }
@@ -34,7 +36,7 @@ pub(super) fn may_hedge(kind: Kind, body: &[u8], linearizable: &LinearizableBuck
     match kind {
         Watch::KIND => true,
         _ if body.len() > HEDGED_LEN_MAX => false,
-        Get::KIND | GetBatch::KIND | List::KIND | Scan::KIND => true,
+        Get::KIND | GetBatch::KIND | List::KIND | ListItems::KIND | Scan::KIND => true,
         Put::KIND => decode::<Put>(kind, body).is_ok_and(|put| {
             // A register may not have kept the replies to Redis commands.
             let is_command = matches!(put.operation, Operation::Commands { .. });

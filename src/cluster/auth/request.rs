@@ -5,8 +5,8 @@ use serde_json::json;
 use crate::bucket::is_of_nodes;
 use crate::limits::{PLAIN_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::{
-    BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
-    RequestError, RestoreBegin, Scan, Tombstone, UserChange,
+    BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, ListItems, Locate,
+    MemberChange, RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
 use crate::message::client::{Delete, ErrorKind, HistoryRead, Put};
 use crate::message::client::{MetadataExport, Query, Transact, UserEdit, Watch};
@@ -19,6 +19,7 @@ const AUDITED_LEN_MAX: usize = 8192;
 pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError> {
     let bucket = match kind {
         List::KIND => decode(kind, body).map(|List { bucket, .. }| bucket),
+        ListItems::KIND => decode(kind, body).map(|ListItems { bucket, .. }| bucket),
         Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
         Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
         // Setting a Redis database number needs the role on all buckets: the bucket would get other clients' writes.

@@ -1,19 +1,21 @@
 //! Listing the keys of a bucket.
 //!
-//! A listing walks the partitions in order, several at once, and asks r owners of each for the next keys. A key is
-//! listed if any of the r owners has a live value. A listing never omits an existing key, but may include a key whose delete has
-//! not reached every owner. If an owner does not reply in time, the listing asks another owner.
+//! A listing walks the partitions in order, several at once, and asks r owners of each for the next keys
+//! (docs/internals/REPLICATION.md, "Listings"). If an owner does not reply in time, the listing asks another owner.
 //!
 //! ```text
-//!   Listing ── Ask(owner, ReplicaList) ──►  Range of the owner's store
-//!           ◄── ReplicaListed ────────────  OwnerScan of the range
+//!   Listing ── ReplicaList ──► the first owner: its keys, perhaps with their records, and the sums of their leaves
+//!           ── ReplicaList ──► further owners: the keys of the leaves whose sums differ
 //! ```
 
 mod cursor;
 mod index_walk;
 mod leaves;
+mod merge;
 mod owner_scan;
+mod page;
 mod quorum;
+mod range_quorum;
 mod scan;
 mod walk;
 
@@ -22,6 +24,7 @@ pub use cursor::position_of;
 pub use index_walk::IndexWalk;
 pub(crate) use index_walk::after_prefix;
 pub use owner_scan::OwnerScan;
+pub use page::ListedPage;
 pub(crate) use quorum::ListingQuorum;
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};

@@ -8,7 +8,7 @@ use crate::key::PartitionId;
 use crate::keyspace::Keyspace;
 use crate::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use crate::message::client::RequestError;
-use crate::replica::messages::{ReplicaList, ReplicaListed};
+use crate::replica::list_messages::{ReplicaList, ReplicaListed};
 use crate::ring::layout::View;
 use crate::store::{Range, RangeRead, Selection, SliceId, StoredKey, successor};
 use crate::time::WallTime;
@@ -26,10 +26,17 @@ impl OwnerScan {
         Self { list, keyspace }
     }
 
+    pub fn list(&self) -> &ReplicaList {
+        &self.list
+    }
+
     /// The key range to read. `buckets` has the bucket bits of each Merkle leaf of the slice.
     pub fn range(&self, buckets: &[u32], partition_bits: u8) -> Range {
         let slice = SliceId { partition: PartitionId(self.list.partition), keyspace: self.keyspace };
-        let (first, until) = StoredKey::range_of(slice);
+        let (first, mut until) = StoredKey::range_of(slice);
+        if let Some(terms) = self.list.terms.as_ref().filter(|terms| !terms.until.is_empty()) {
+            until = until.min(terms.until.clone());
+        }
         // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
             after if failpoints::is_planted(PlantedBug::RepeatLastKeyOfPage) => after.clone(),
@@ -45,10 +52,10 @@ impl OwnerScan {
     }
 
     /// The bucket's keys among the entries read, each with whether it is live. `through` is the last key examined, or
-    /// empty at the end of the slice.
+    /// empty at the end of the range. If values are wanted, the reply has all records, for the replica to judge.
     pub fn answer(&self, view: View, read: RangeRead, now: WallTime) -> ReplicaListed {
         let limit = (self.list.limit as usize).max(1);
-        let mut listed = ReplicaListed { view, keys: Vec::new(), through: Bytes::new() };
+        let mut listed = ReplicaListed { view, ..ReplicaListed::default() };
         for (key, record) in read.entries {
             if listed.keys.len() >= limit {
                 return listed;
@@ -59,6 +66,9 @@ impl OwnerScan {
                     || Record::decode(&record)
                         .map_or(true, |record| record.visible(now).next().is_some() || record.intends_a_value());
                 listed.keys.push((key.clone(), live));
+                if self.list.wants_values() {
+                    listed.records.push(record);
+                }
             }
             listed.through = key;
         }
@@ -85,7 +95,7 @@ mod tests {
     use crate::key::{BucketId, KeyHash};
 
     fn owner_scan(after: Bytes, limit: u32) -> OwnerScan {
-        let list = ReplicaList { bucket: BucketId(5), partition: 2, after, limit };
+        let list = ReplicaList { bucket: BucketId(5), partition: 2, after, limit, terms: None };
         OwnerScan::new(list, Keyspace(3))
     }
 

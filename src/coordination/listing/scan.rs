@@ -93,9 +93,25 @@ impl ScanPage {
             .collect()
     }
 
+    pub fn bucket(&self) -> &Arc<Bucket> {
+        &self.bucket
+    }
+
+    /// Whether an owner of a key has replied without the key, which a get may then find deleted.
+    pub fn is_disputed(&self, key: &Bytes) -> bool {
+        let slice = self.ring.target(&self.bucket, key).stored.slice();
+        let placement = self.ring.layout().placement(slice.partition, slice.keyspace);
+        let order = |(name, _): &(Bytes, bool)| if self.request.reverse { key.cmp(name) } else { name.cmp(key) };
+        self.replies.iter().any(|(node, reply)| {
+            placement.readers().contains(node)
+                && !reply.lacking.contains(&slice.partition.0)
+                && reply.names.binary_search_by(order).is_err()
+        })
+    }
+
     /// Merges the replies into a page: the keys and common prefixes up to the bound that every reply has reached, and a
     /// cursor if more may follow.
-    pub fn finish(mut self) -> Scanned {
+    pub fn finish(&mut self) -> Scanned {
         let mut page = Scanned { incomplete: self.incomplete(), ..Scanned::default() };
         let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
         let rests = self.replies.iter().filter_map(|(_, reply)| reply.rest.clone());
@@ -107,7 +123,7 @@ impl ScanPage {
                 .is_none_or(|reached| (name < reached) != reverse || *is_prefix && reached.starts_with(name))
         };
         let names: BTreeSet<_> =
-            self.replies.into_iter().flat_map(|(_, reply)| reply.names).filter(is_reached).collect();
+            self.replies.iter().flat_map(|(_, reply)| reply.names.iter().cloned()).filter(is_reached).collect();
         let mut names = Vec::from_iter(names);
         if reverse {
             names.reverse();

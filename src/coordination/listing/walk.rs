@@ -1,4 +1,4 @@
-//! The walk of a listing over the partitions, and the merge of the owners' replies.
+//! The walk of a listing over the partitions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -7,17 +7,22 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::cursor::Cursor;
+use super::merge::{Finding, Merge};
+use super::page::ListedPage;
 use super::quorum::ListingQuorum;
+use super::range_quorum::RangeQuorum;
 use crate::bucket::Bucket;
+use crate::consensus::register::{Stage, Voters};
 use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::Ranking;
 use crate::key::PartitionId;
 use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
-use crate::message::client::{List, Listed, RequestError};
+use crate::message::client::{List, RequestError};
+use crate::message::hello::VERSION_OF_2_0;
 use crate::node::NodeId;
-use crate::replica::messages::{ReplicaList, ReplicaListed};
+use crate::replica::list_messages::{ListContent, ListRole, ListTerms, ReplicaList, ReplicaListed};
 use crate::ring::Ring;
-use crate::store::StoredKey;
+use crate::store::SliceId;
 use crate::time::Moment;
 
 /// One page of a listing.
@@ -28,6 +33,7 @@ pub struct Listing {
     /// The node that assembles the page.
     node: NodeId,
     limit: usize,
+    content: ListContent,
     cursor: Cursor,
     /// The reads of the range at the cursor, and of the next partitions.
     reads: VecDeque<RangeQuorum>,
@@ -46,7 +52,7 @@ pub struct Listing {
     deadline: Moment,
     /// Whether this page has read at least one key range.
     has_progress: bool,
-    listed: Listed,
+    page: ListedPage,
     done: bool,
 }
 
@@ -56,7 +62,7 @@ pub enum ListingStep {
     Ask(NodeId, ReplicaList),
     /// Wait for a reply, until this time.
     Wait(Moment),
-    Done(Listed),
+    Done(ListedPage),
     Failed(RequestError),
 }
 
@@ -92,6 +98,7 @@ impl Listing {
             reads: VecDeque::new(),
             asks: VecDeque::new(),
             round_trips_ms: BTreeMap::new(),
+            content: ListContent::Keys,
             cursor,
             slow: BTreeSet::new(),
             sample: (0, 0),
@@ -100,9 +107,19 @@ impl Listing {
             // Time out before the client does, so that the error can say how many owners replied.
             deadline: now.after(wait - wait / 10),
             has_progress: false,
-            listed: Listed { keys: Vec::new(), next: Bytes::new(), incomplete: Vec::new() },
+            page: ListedPage::default(),
             done: false,
         })
+    }
+
+    /// Makes this a page with values. Needs cluster version 4.
+    #[must_use]
+    pub fn of_values(self) -> Self {
+        Self { content: ListContent::Values, ..self }
+    }
+
+    pub fn bucket(&self) -> &Arc<Bucket> {
+        &self.bucket
     }
 
     /// Counts the nodes that are not healthy as slow, without waiting for a hedge. Call this after each wait.
@@ -149,7 +166,7 @@ impl Listing {
                 return ListingStep::Failed(self.failure(now));
             }
         }
-        ListingStep::Done(self.listed.clone())
+        ListingStep::Done(std::mem::take(&mut self.page))
     }
 
     /// Records the outcome of a request to an owner. The outcome may be late, and belong to an earlier range.
@@ -175,7 +192,7 @@ impl Listing {
         if let Some(answer) = answer
             && (answer.through.is_empty() || answer.through > request.after)
         {
-            read.answers.insert(owner, answer);
+            read.add_reply(owner, request, answer);
         }
     }
 
@@ -195,16 +212,25 @@ impl Listing {
         if self.reads.front().is_none_or(|read| read.partition != self.cursor.partition) {
             self.reads.push_front(self.read_of(self.cursor.partition, self.cursor.after.clone()));
         }
-        let partitions = (self.cursor.partition..=u16::MAX).take(needed).skip(self.reads.len());
-        let bits = self.ring.layout().partition_bits();
-        for partition in partitions.take_while(|partition| u32::from(*partition) >> bits == 0) {
+        for partition in (self.cursor.partition..=self.last_partition()).take(needed).skip(self.reads.len()) {
             self.reads.push_back(self.read_of(partition, Bytes::new()));
         }
     }
 
+    fn last_partition(&self) -> u16 {
+        (self.ring.layout().partitions() - 1) as u16
+    }
+
     fn read_of(&self, partition: u16, after: Bytes) -> RangeQuorum {
-        let quorum = ListingQuorum::new(self.ring.layout(), &self.bucket, PartitionId(partition), self.node);
-        RangeQuorum { partition, after, unasked: quorum.owners.clone(), quorum, ..RangeQuorum::default() }
+        let layout = self.ring.layout();
+        let quorum = ListingQuorum::new(layout, &self.bucket, PartitionId(partition), self.node);
+        let terms = (self.ring.active_version() >= VERSION_OF_2_0).then(|| ListTerms {
+            stage: Stage::of(layout.view()),
+            until: Bytes::new(),
+            content: self.content,
+            role: ListRole::First,
+        });
+        RangeQuorum::new(self.node, quorum, (partition, after), terms)
     }
 
     /// Queues the requests that the ranges need.
@@ -222,14 +248,14 @@ impl Listing {
             }
             while let Some(owner) = read.next_owner(&self.slow) {
                 read.hedge_at = hedge_time(&read.in_flight, &self.round_trips_ms, now);
-                let list = ReplicaList { bucket, partition: read.partition, after: read.after.clone(), limit };
-                self.asks.push_back((owner, list));
+                let (partition, after, terms) = (read.partition, read.after.clone(), read.next_terms());
+                self.asks.push_back((owner, ReplicaList { bucket, partition, after, limit, terms }));
             }
         }
     }
 
     fn wanted(&self) -> usize {
-        self.limit - self.listed.keys.len()
+        self.page.room(self.limit)
     }
 
     /// The error for a page that could not read a single range.
@@ -248,7 +274,7 @@ impl Listing {
 
     /// Ends the page, so that the next page reads the current range.
     fn end_here(&mut self) {
-        self.listed.next = self.cursor.encode();
+        self.page.next = self.cursor.encode();
         self.done = true;
     }
 
@@ -257,29 +283,50 @@ impl Listing {
     fn join(&mut self, now: Moment) {
         let read = self.reads.pop_front().unwrap_or_default();
         let few = !read.is_complete();
-        let (partition, incomplete) = (self.cursor.partition, &mut self.listed.incomplete);
+        let (partition, incomplete) = (self.cursor.partition, &mut self.page.incomplete);
         if few && incomplete.last() != Some(&partition) {
             let behind = u16::from(failpoints::is_planted(PlantedBug::MisreportIncomplete));
             incomplete.push(partition.saturating_add(behind));
         }
-        let (keys, through) = joined(read.answers.into_values().collect(), self.wanted());
+        let (keys, through) = self.add_keys(&read);
         if !few && read.after.is_empty() && through.is_empty() {
-            self.sample = (self.sample.0 + 1, self.sample.1 + keys.len());
+            self.sample = (self.sample.0 + 1, self.sample.1 + keys);
         }
-        self.listed.keys.extend(keys);
         if let Some(next) = self.reads.front_mut() {
             next.hedge_at = hedge_time(&next.in_flight, &self.round_trips_ms, now);
         }
         self.has_progress = true;
-        let partitions = 1_u32 << self.ring.layout().partition_bits();
-        let more = self.cursor.advance(through) && u32::from(self.cursor.partition) < partitions;
+        let more = self.cursor.advance(through) && self.cursor.partition <= self.last_partition();
         // Stop at the time limit even if few keys were found, as when a far larger bucket shares the slice: a page that
         // timed out would start over. Each page reads at least one range, so that the listing makes progress.
         let enough = self.wanted() == 0 || now >= self.page_end;
         if more && enough {
-            self.listed.next = self.cursor.encode();
+            self.page.next = self.cursor.encode();
         }
         self.done = !more || enough;
+    }
+
+    /// Adds the keys of a range until the page is full. Returns their number, and the position that the page has reached,
+    /// which is empty at the end of the range.
+    fn add_keys(&mut self, read: &RangeQuorum) -> (usize, Bytes) {
+        let mut is_read_quorum = read.is_complete();
+        if self.content == ListContent::Values && self.bucket.is_linearizable() {
+            let slice = SliceId { partition: PartitionId(read.partition), keyspace: self.bucket.keyspace() };
+            let voters = Voters::of(self.ring.layout(), slice);
+            is_read_quorum = voters.is_quorum(voters.places(|owner| read.answers.contains_key(&owner)));
+        }
+        let (mut merge, mut count) = (Merge::of(&read.answers, self.ring.layout().partition_bits()), 0);
+        for (key, mut finding) in &mut merge {
+            if !is_read_quorum && matches!(finding, Finding::Agreed(_)) {
+                finding = Finding::Live;
+            }
+            self.page.add(key.key(), finding);
+            count += 1;
+            if self.wanted() == 0 {
+                return (count, key.as_bytes().clone());
+            }
+        }
+        (count, merge.through)
     }
 }
 
@@ -287,72 +334,6 @@ impl Listing {
 fn hedge_time(owners: &[NodeId], round_trips_ms: &BTreeMap<NodeId, u32>, now: Moment) -> Moment {
     let longest_ms = owners.iter().filter_map(|owner| round_trips_ms.get(owner)).max().copied().unwrap_or(0);
     now.after(LIST_HEDGE + Duration::from_millis(longest_ms.into()))
-}
-
-/// Returns the live keys of all replies up to the position that every reply has reached, and that position. An empty
-/// position means the end of the partition.
-fn joined(answers: Vec<ReplicaListed>, wanted: usize) -> (Vec<Bytes>, Bytes) {
-    let through = answers.iter().map(|answer| &answer.through).filter(|key| !key.is_empty()).min();
-    let mut through = through.cloned().unwrap_or_default();
-    let mut keys: BTreeMap<Bytes, bool> = BTreeMap::new();
-    for (key, live) in answers.into_iter().flat_map(|answer| answer.keys) {
-        if through.is_empty() || key <= through {
-            *keys.entry(key).or_default() |= live;
-        }
-    }
-    let mut listed = Vec::new();
-    for (key, _) in keys.into_iter().filter(|(_, live)| *live) {
-        if listed.len() == wanted {
-            break;
-        }
-        if listed.len() + 1 == wanted {
-            through = key.clone();
-        }
-        listed.extend(StoredKey::parse(key).map(|stored| stored.key()));
-    }
-    (listed, through)
-}
-
-/// The requests and replies for the keys of a partition after a stored key.
-#[derive(Clone, Debug, Default)]
-struct RangeQuorum {
-    partition: u16,
-    after: Bytes,
-    quorum: ListingQuorum,
-    unasked: Vec<NodeId>,
-    /// Owners that were asked and have not replied.
-    in_flight: Vec<NodeId>,
-    /// Owners that must be asked again once the page gets to this range.
-    deferred: Vec<NodeId>,
-    /// The time after which the owners that have not replied count as slow.
-    hedge_at: Moment,
-    answers: BTreeMap<NodeId, ReplicaListed>,
-    /// Whether an owner refused a request as overloaded.
-    busy: bool,
-}
-
-impl RangeQuorum {
-    fn is_complete(&self) -> bool {
-        self.quorum.is_met_by(self.answers.keys().copied())
-    }
-
-    /// The next owner to ask, if the requests in flight are too few to supply the missing replies.
-    fn next_owner(&mut self, slow: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let expected = self.in_flight.iter().filter(|owner| !slow.contains(owner)).chain(&self.deferred);
-        if self.quorum.is_met_by(self.answers.keys().chain(expected).copied()) {
-            return None;
-        }
-        let at = (0..self.unasked.len()).min_by_key(|at| slow.contains(&self.unasked[*at]))?;
-        let owner = self.unasked.remove(at);
-        self.in_flight.push(owner);
-        Some(owner)
-    }
-
-    /// The time until which to wait for the requests in flight, if any.
-    fn wait_until(&self, deadline: Moment) -> Option<Moment> {
-        self.in_flight.first()?;
-        Some(if self.unasked.is_empty() { deadline } else { self.hedge_at.min(deadline) })
-    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::time::WallTime;
 use crate::version::{Context, ContextSecret, Record, Stamp};
 
 /// What a get would return; `None` if only a get can tell, as for a register that has an intent or may have expired.
-pub(super) fn got_of(
+pub(in crate::coordination) fn got_of(
     bucket: &Bucket,
     key: &[u8],
     record: &Bytes,

@@ -14,6 +14,7 @@ mod round;
 mod tests;
 mod tombstone_runs;
 
+pub(super) use item::got_of;
 pub use page::QueryPage;
 pub use prefix_scan::PrefixScan;
 pub use round::{Found, QueryRound, Reading, RoundEnd};

@@ -53,10 +53,20 @@ impl<A: Clone> Pipeline<A> {
         ticket
     }
 
+    /// The keys whose changes wait for the committer.
+    pub(in crate::replica) fn uncommitted_keys(&self) -> impl Iterator<Item = &StoredKey> {
+        self.batches.values().flat_map(|batch| &batch.keys)
+    }
+
+    /// Whether a bulk change waits for the committer.
+    pub(in crate::replica) fn has_bulk_change(&self) -> bool {
+        self.batches.values().any(|batch| batch.bulk_range.is_some())
+    }
+
     /// The lengths of the records that wait for the committer.
     pub(in crate::replica) fn uncommitted_lens(&self) -> Vec<LiveLen> {
         let mut lens = Vec::new();
-        for key in self.batches.values().flat_map(|batch| &batch.keys) {
+        for key in self.uncommitted_keys() {
             if let Some(queued) = self.overlay.get(key) {
                 lens.push((key.clone(), queued.record.as_ref().and_then(|record| RecordHeader::of(record)?.live_len)));
             }

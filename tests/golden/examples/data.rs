@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cartwheel::message::client::Store;
 use cartwheel::message::client::{
-    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Operation, Outcomes, Put, PutBatch, PutDone,
-    QuorumOptions, RequestError, Sibling,
+    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, ListItems, Listed, ListedItem, ListedItems, Operation,
+    Outcomes, Put, PutBatch, PutDone, QuorumOptions, RequestError, Sibling,
 };
 use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
@@ -46,7 +46,17 @@ fn batches() -> Vec<Example> {
 }
 
 fn listings() -> Vec<Example> {
+    let values = vec![Sibling { value: Bytes::from_static(b"milk"), attributes: None, expires_ms: None }];
+    let got =
+        Got { values, context: Bytes::from_static(b"a context"), explain: None, from_fallbacks: false, version: None };
+    let items =
+        vec![ListedItem { key: key(), got: Some(got) }, ListedItem { key: Bytes::from_static(b"other"), got: None }];
     vec![
+        request("the first page", ListItems { bucket: bucket(), cursor: Bytes::new(), limit: 1000 }),
+        reply::<ListItems>(
+            "a value, and a key that needs a get",
+            ListedItems { items, next: Bytes::new(), incomplete: Vec::new() },
+        ),
         request("the first page", List { bucket: bucket(), cursor: Bytes::new(), limit: 1000 }),
         reply::<List>(
             "a page with more behind it",

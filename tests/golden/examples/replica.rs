@@ -2,14 +2,17 @@
 
 use bytes::Bytes;
 use cartwheel::anti_entropy::merkle::LeafSum;
+use cartwheel::consensus::register::Stage;
 use cartwheel::key::BucketId;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, OperationId};
+use cartwheel::replica::list_messages::{
+    ListContent, ListRole, ListTerms, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead,
+};
 use cartwheel::replica::messages::{
     Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, HintsWaiting, PutReason, RelayedRecords,
-    ReplicaGet, ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaPut,
-    ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
+    ReplicaGet, ReplicaGetItem, ReplicaGot, ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
 };
 use cartwheel::replica::{RecordReply, Summary};
 use cartwheel::ring::layout::{Phase, View};
@@ -115,9 +118,23 @@ fn forwards() -> Vec<Example> {
 }
 
 fn listings() -> Vec<Example> {
-    let list =
-        ReplicaList { bucket: BucketId(1), partition: 255, after: Bytes::from_static(b"a stored key"), limit: 1000 };
+    let list = ReplicaList {
+        bucket: BucketId(1),
+        partition: 255,
+        after: Bytes::from_static(b"a stored key"),
+        limit: 1000,
+        terms: None,
+    };
     let keys = [(&b"live"[..], true), (b"deleted", false)];
+    let with_terms = |content, role| {
+        let terms = ListTerms { stage: Stage(3), until: Bytes::from_static(b"a later key"), content, role };
+        ReplicaList { terms: Some(terms), ..list.clone() }
+    };
+    let sums = vec![(1023, LeafSum(0x0102_0304_0506_0708))];
+    let (first, confirming) = (
+        with_terms(ListContent::Values, ListRole::First),
+        with_terms(ListContent::Keys, ListRole::Confirms(sums.clone())),
+    );
     vec![
         request("behind a key", list.clone()),
         request("two partitions", ReplicaLists { lists: vec![ReplicaList { partition: 254, ..list.clone() }, list] }),
@@ -125,7 +142,7 @@ fn listings() -> Vec<Example> {
             "an empty partition, and one that is not served",
             ReplicaListsRead {
                 outcomes: vec![
-                    Ok(ReplicaListed { view: VIEW, keys: Vec::new(), through: Bytes::new() }),
+                    Ok(ReplicaListed { view: VIEW, ..ReplicaListed::default() }),
                     Err(cartwheel::message::client::RequestError::TimeUnverified),
                 ],
             },
@@ -135,7 +152,20 @@ fn listings() -> Vec<Example> {
             ReplicaListed {
                 view: VIEW,
                 keys: keys.map(|(key, live)| (Bytes::from_static(key), live)).to_vec(),
-                through: Bytes::new(),
+                ..ReplicaListed::default()
+            },
+        ),
+        request("values of the first owner", first),
+        request("keys of a confirming owner", confirming),
+        reply::<ReplicaList>(
+            "a record with its state and its leaf",
+            ReplicaListed {
+                view: VIEW,
+                keys: vec![(Bytes::from_static(b"live"), true)],
+                through: Bytes::from_static(b"live"),
+                states: vec![Some(7)],
+                records: vec![Bytes::from_static(b"an encoded record")],
+                sums,
             },
         ),
     ]

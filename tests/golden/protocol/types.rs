@@ -18,12 +18,12 @@ use cartwheel::message::client::{
     DatabaseEdit, Delete, DeleteBatch, Deleted, Erase, Erasure, ErrorKind, Explain, ExplainEvent, ExplainStep,
     ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription,
     HintsForOwner, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription, KeyLogPage,
-    KeyLogRead, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located,
-    Login, MemberChange, MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout,
-    Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError, Ring,
-    RingDescription, Role, Scan, Scanned, ShardStatus, Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead,
-    SliceSums, SliceWrite, SliceWritten, StagedChange, Status, StatusDescription, Tombstone, TombstoneDescription,
-    TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
+    KeyLogRead, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, ListItems, Listed,
+    ListedItem, ListedItems, Locate, Located, Login, MemberChange, MemberDescription, MemberShare, Outcomes,
+    PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair,
+    RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling,
+    SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::client::{
     AccessKey, BucketQuorums, KeyspaceDescription, KeyspaceOwners, LaggingIndexes, ReplicationChange,
@@ -141,6 +141,9 @@ fn structs() -> Vec<(&'static str, Shape)> {
 
 fn others() -> Vec<(&'static str, Shape)> {
     let mut shapes = shapes![
+        ListItems,
+        ListedItem,
+        ListedItems,
         ExportedMetadata,
         ExportedUser,
         MetadataExport,

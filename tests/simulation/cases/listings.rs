@@ -1,7 +1,10 @@
 //! A listing shows what an owner has missed, and goes on behind a full page where it ended.
 
 use cartwheel::bucket::Bucket;
+use cartwheel::version::ConflictRule;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, secs};
+use futures::TryStreamExt;
+use futures::future::try_join_all;
 
 use super::without_repair;
 
@@ -40,6 +43,70 @@ pub fn with_two_buckets(seed: u64) -> Simulation {
         .named("listings of two buckets")
         .configure(|config| config.ring.partitions = 4)
         .client("carol", carol)
+}
+
+/// Node 3 is cut off while half of the keys are deleted and the others replaced. Each node then lists them.
+pub fn after_missed_deletes(seed: u64) -> Simulation {
+    let away = links(&[3], &[1, 2]);
+    Simulation::from_seed(seed)
+        .named("listings after missed deletes")
+        .configure(|config| {
+            without_repair(config);
+            config.ring.partitions = 4;
+        })
+        .client("dave", dave)
+        .at(secs(6), Fault::Cut(away.clone()))
+        .at(secs(12), Fault::Mend(away))
+}
+
+/// A get repairs the keys that it reads, so each kind of listing has a bucket of its own.
+async fn dave(cluster: Cluster) -> ClientResult {
+    let (names, client) = (["keys", "ordered", "values", "registers"], cluster.client_of([1], 4).await);
+    let client = client.unrecorded();
+    for name in names {
+        let conflict = if name == "registers" { ConflictRule::Linearizable } else { ConflictRule::Siblings };
+        let policy =
+            Bucket { name: name.to_owned(), conflict, ordered: name == "ordered", ..Bucket::default_bucket(3) };
+        client.create_bucket(policy).await?;
+        try_join_all((0..KEYS).map(|key| client.bucket(name).put(key.to_string(), "old").into_future())).await?;
+    }
+    cluster.until(secs(9)).await;
+    for name in names {
+        let change = async |key: u64| {
+            let (bucket, text) = (client.bucket(name), key.to_string());
+            let context = bucket.get(&text).await?.context;
+            if key < KEYS / 2 {
+                return bucket.put(&text, "new").context(context).await.map(drop);
+            }
+            bucket.delete(&text).context(context).await.map(drop)
+        };
+        try_join_all((0..KEYS).map(change)).await?;
+    }
+    cluster.until(secs(18)).await;
+    let stale = cluster.client_of([3], 4).await;
+    for name in names {
+        let (bucket, mut keys) = (stale.unrecorded().bucket(name), Vec::new());
+        match name {
+            "keys" => keys = bucket.keys().try_collect().await?,
+            "ordered" => keys = bucket.scan().keys().try_collect().await?,
+            _ => {
+                for page in bucket.list().values().limit(5).pages().try_collect::<Vec<_>>().await? {
+                    for (key, object) in page.keys.into_iter().zip(page.objects) {
+                        let object = if let Some(object) = object { object } else { bucket.get(&key).await? };
+                        if object.values.iter().any(|value| value.bytes != "new") {
+                            cluster.fail(format!("the listing of {name} has an old value of {key:?}"));
+                        }
+                        keys.extend((!object.is_absent()).then_some(key));
+                    }
+                }
+            }
+        }
+        keys.sort();
+        if !keys.iter().eq(&Vec::from_iter((0..KEYS / 2).map(|key| key.to_string()))) {
+            cluster.fail(format!("the listing of {name} has {keys:?}"));
+        }
+    }
+    Ok(())
 }
 
 async fn carol(cluster: Cluster) -> ClientResult {

@@ -132,6 +132,11 @@ fn a_listing_includes_keys_that_one_owner_missed_and_skips_none_between_pages() 
 }
 
 #[test]
+fn a_listing_shows_no_deleted_key_and_no_old_value_of_an_owner_that_was_away() {
+    assert_clean(cases::listings::after_missed_deletes);
+}
+
+#[test]
 fn a_corrupt_record_is_repaired_before_it_accepts_new_writes() {
     assert_clean(cases::corruption::simulation);
 }

@@ -13,6 +13,10 @@ impl Worker {
     pub(super) async fn list(&mut self, bucket: usize) {
         let limit = u32::try_from(self.dice.between(1, LIMIT_MAX + 1)).unwrap_or(1);
         let mut list = self.buckets[bucket].list().limit(limit);
+        // Before cluster version 4 such a page fails.
+        if self.dice.one_in(3) {
+            list = list.values();
+        }
         loop {
             list = list.timeout(self.patience());
             match list.page().await.map(|page| page.next) {

@@ -5,8 +5,8 @@ use super::watch::Watch;
 use super::{
     AcceptDataLoss, AskExtension, BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Erase,
     Get, GetBatch, GetSnapshot, JobsChange, KeyLogRead, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List,
-    Locate, MemberChange, MetadataExport, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin, RestoreEnd,
-    Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
+    ListItems, Locate, MemberChange, MetadataExport, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin,
+    RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -169,7 +169,7 @@ fn writes(kind: Kind) -> bool {
 }
 
 fn lists(kind: Kind) -> bool {
-    matches!(kind, List::KIND | Scan::KIND)
+    matches!(kind, List::KIND | ListItems::KIND | Scan::KIND)
 }
 
 fn names_a_key(kind: Kind) -> bool {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::Got;
 use crate::extensible;
 
 /// Requests the next keys of a bucket.
@@ -26,6 +27,36 @@ pub struct Listed {
     pub next: Bytes,
     /// Partitions of this page for which fewer than r owners replied.
     pub incomplete: Vec<u16>,
+}
+
+/// Requests the next keys of a bucket with their values. The cursors are those of a [`List`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ListItems {
+    pub bucket: String,
+    /// The cursor from the previous page; empty for the first page.
+    pub cursor: Bytes,
+    /// Maximum number of items.
+    pub limit: u32,
+}
+
+/// One page of items, in the order of a [`Listed`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ListedItems {
+    pub items: Vec<ListedItem>,
+    /// The cursor of the next page; empty if this page is the last.
+    pub next: Bytes,
+    /// Partitions of this page for which fewer than r owners replied.
+    pub incomplete: Vec<u16>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ListedItem {
+    pub key: Bytes,
+    /// What a get of the key returns; `None` if only a get can tell, which may also find no value.
+    pub got: Option<Got>,
 }
 
 /// Requests the next keys of an ordered bucket in byte order. A key must meet `prefix`, `start` and `end` together.
@@ -61,5 +92,5 @@ pub struct Scanned {
     pub incomplete: Vec<u16>,
 }
 
-extensible!(Refused: List, Scan);
-extensible!(Skipped: Listed, Scanned);
+extensible!(Refused: List, ListItems, Scan);
+extensible!(Skipped: Listed, ListedItems, ListedItem, Scanned);

@@ -49,7 +49,7 @@ pub use history::{
 };
 pub use item_failure::ItemFailure;
 pub use jobs::{Erase, Erasure, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
-pub use list::{List, Listed, Scan, Scanned};
+pub use list::{List, ListItems, Listed, ListedItem, ListedItems, Scan, Scanned};
 pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};

@@ -7,8 +7,9 @@ use crate::gossip::failure::Rank;
 use crate::key::{BucketId, KeyHash};
 use crate::keyspace::Keyspace;
 use crate::limits::LIST_HEDGE;
+use crate::message::client::Listed;
 use crate::ring::layout::{Layout, LayoutMember};
-use crate::store::SliceId;
+use crate::store::StoredKey;
 
 const MEMBERS: u64 = 3;
 
@@ -70,7 +71,7 @@ impl Owners {
         let keys: Vec<_> = all.iter().take(looked).map(|(key, live)| ((*key).clone(), **live)).collect();
         let through = if all.len() > keys.len() { keys.last().map(|(key, _)| key.clone()) } else { None };
         let through = through.unwrap_or_default();
-        Ok(ReplicaListed { view: self.ring.layout().view(), keys, through })
+        Ok(ReplicaListed { view: self.ring.layout().view(), keys, through, ..ReplicaListed::default() })
     }
 
     fn page(&self, cursor: Bytes, limit: u32) -> Listed {
@@ -93,7 +94,7 @@ impl Owners {
                     }
                     None => now = until,
                 },
-                ListingStep::Done(listed) => return (Ok(listed), now),
+                ListingStep::Done(listed) => return (Ok(listed.into_keys().0), now),
                 ListingStep::Failed(error) => return (Err(error), now),
             }
         }
@@ -337,8 +338,11 @@ fn a_reply_without_progress_counts_as_no_reply() {
     cursor.advance(stored.as_bytes().clone());
     let now = Moment::default();
     let mut listing = begin(&owners.ring, cursor.encode(), 10).unwrap();
-    let stuck =
-        ReplicaListed { view: owners.ring.layout().view(), keys: Vec::new(), through: stored.as_bytes().clone() };
+    let stuck = ReplicaListed {
+        view: owners.ring.layout().view(),
+        through: stored.as_bytes().clone(),
+        ..ReplicaListed::default()
+    };
     for _ in 0..3 * 4 {
         let ListingStep::Ask(owner, list) = listing.step(now) else {
             panic!("every owner is asked");

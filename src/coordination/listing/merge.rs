@@ -1,0 +1,129 @@
+//! The merge of the owners' replies for one range of a listing.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::anti_entropy::merkle::leaf_of;
+use crate::failpoints::{self, PlantedBug};
+use crate::node::NodeId;
+use crate::replica::list_messages::ReplicaListed;
+use crate::store::StoredKey;
+
+/// What the replies say of a key that has a live value on some owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// All owners have this record, and it counts for reads.
+    Agreed(Bytes),
+    /// Another owner has a tombstone.
+    Disputed,
+    Live,
+}
+
+/// Yields the live keys in the stored order, up to the position that every reply has reached.
+pub(super) struct Merge<'a> {
+    /// Each reply, whether it leaves out the leaves of its sums, and the place of its next key.
+    replies: Vec<(&'a ReplicaListed, bool, usize)>,
+    partition_bits: u8,
+    /// Empty for the end of the range.
+    pub(super) through: Bytes,
+}
+
+/// One owner's reply to a request with the role `First`, or to one with `Confirms`.
+#[derive(Clone, Debug)]
+pub(super) struct Reply {
+    pub(super) listed: ReplicaListed,
+    pub(super) confirms: bool,
+}
+
+impl<'a> Merge<'a> {
+    pub(super) fn of(replies: &'a BTreeMap<NodeId, Reply>, partition_bits: u8) -> Self {
+        let through = replies.values().map(|reply| &reply.listed.through).filter(|key| !key.is_empty()).min();
+        Self {
+            through: through.cloned().unwrap_or_default(),
+            replies: replies.values().map(|reply| (&reply.listed, reply.confirms, 0)).collect(),
+            partition_bits,
+        }
+    }
+
+    /// Takes a key from all replies; `None` if it is live in none.
+    fn take(&mut self, key: &Bytes, leaf: u16) -> Option<Finding> {
+        let (mut is_live, mut is_dead, mut agree) = (false, false, true);
+        let (mut state, mut record) = (None, None);
+        for (reply, confirms, next) in &mut self.replies {
+            let Some((_, has_value)) = reply.keys.get(*next).filter(|(own, _)| own == key) else {
+                agree &= *confirms && reply.sums.binary_search_by_key(&leaf, |(leaf, _)| *leaf).is_ok();
+                continue;
+            };
+            let own = reply.states.get(*next).copied().flatten();
+            (is_live, is_dead) = (is_live || *has_value, is_dead || !has_value);
+            agree &= own.is_some() && own == *state.get_or_insert(own);
+            record = record.or(reply.records.get(*next).filter(|record| !record.is_empty()));
+            *next += 1;
+        }
+        is_live.then(|| match record {
+            Some(record) if agree || failpoints::is_planted(PlantedBug::ListValuesOfOneOwner) => {
+                Finding::Agreed(record.clone())
+            }
+            _ if is_dead => Finding::Disputed,
+            _ => Finding::Live,
+        })
+    }
+}
+
+impl Iterator for Merge<'_> {
+    type Item = (StoredKey, Finding);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let (key, _) = self.replies.iter().filter_map(|&(reply, _, next)| reply.keys.get(next)).min()?;
+            if !self.through.is_empty() && *key > self.through {
+                return None;
+            }
+            let stored = StoredKey::parse(key.clone()).ok();
+            let leaf = stored.as_ref().map_or(0, |stored| leaf_of(stored.hash(), self.partition_bits));
+            if let found @ Some(_) = stored.zip(self.take(key, leaf)) {
+                return found;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::anti_entropy::merkle::LeafSum;
+    use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
+    use crate::store::SliceId;
+
+    /// One place for each leaf: a digit is a value with that state, `?` one that does not count, `x` a tombstone, `=` a
+    /// leaf with the first owner's sum, and `.` no record.
+    fn reply(leaves: &str, confirms: bool) -> Reply {
+        let (slice, mut listed) =
+            (SliceId { partition: PartitionId(0), keyspace: Keyspace(3) }, ReplicaListed::default());
+        for (leaf, letter) in (0..).zip(leaves.chars()) {
+            if letter == '=' || !confirms {
+                listed.sums.push((leaf, LeafSum(1)));
+            }
+            if !"=.".contains(letter) {
+                let key = StoredKey::new(slice, KeyHash(u64::from(leaf) << 54), BucketId(0), b"key");
+                listed.keys.push((key.as_bytes().clone(), letter != 'x'));
+                listed.states.push(letter.to_digit(10).map(u64::from));
+                listed.records.extend((!confirms).then(|| Bytes::from(letter.to_string())));
+            }
+        }
+        Reply { listed, confirms }
+    }
+
+    #[test]
+    fn a_value_is_returned_only_if_all_owners_have_it() {
+        let replies = BTreeMap::from([(NodeId(1), reply("1111?1x.x?", false)), (NodeId(2), reply("1=2.?x11==", true))]);
+        let findings = Merge::of(&replies, 0).map(|(_, finding)| match finding {
+            Finding::Agreed(_) => 'a',
+            Finding::Disputed => 'd',
+            Finding::Live => 'l',
+        });
+        assert_eq!(String::from_iter(findings), "aalllddll");
+    }
+}
