@@ -44,6 +44,9 @@ const BLOCK_BYTES: usize = 8 * 1024;
 /// disk first reads one partition.
 const INDEX_PARTITION_BYTES: usize = 2 * 1024;
 
+/// Each read from the disk would otherwise decompress a partition of the index, whose hashes hardly shrink.
+const UNCOMPRESSED_INDEX: &str = "block_based_table_factory={enable_index_compression=false}";
+
 /// The first level with Ribbon filters, which take 30 % less memory than Bloom filters, and thrice the time to build.
 const RIBBON_FROM_LEVEL: i32 = 5;
 
@@ -193,6 +196,7 @@ pub(crate) fn families(
                 options = options.get_options_from_string(LAST_LEVEL_WITH_ZSTD)?;
                 divide_memtable(&mut options, memtable_bytes, resources.threads.flushes);
                 tune_for_records(&mut options, &cache);
+                options = options.get_options_from_string(UNCOMPRESSED_INDEX)?;
                 filter_partition_keys(&mut options);
                 // The upper levels hold a tenth of the data, and are soon compacted again.
                 options.set_compression_type(DBCompressionType::Lz4);
