@@ -49,22 +49,22 @@ impl Compaction {
 
     /// Begins the erasure that the cluster metadata asks for, if it is new. An erasure in progress ends first, or
     /// frequent requests would let none end. It begins again in a new `epoch`, since a transfer may bring old values.
+    ///
+    /// The sweep for the local indexes also ends first: an erasure waits for minutes, and their queries would too.
     #[must_use]
     pub fn following(self, requested: Option<WallTime>, epoch: u64) -> Self {
         let is_erasing = self.erases_before.is_some() && self.phase != CompactionPhase::Done;
-        if is_erasing && epoch == self.epoch || requested <= self.erased_before {
+        let is_busy = if is_erasing { epoch == self.epoch } else { !self.has_local_entries };
+        if is_busy || requested <= self.erased_before {
             return self;
         }
         Self { phase: CompactionPhase::AwaitingDeletes, erases_before: requested, epoch, ..self }
     }
 
     /// The state of a store whose records may lack the entries of their local indexes. Only a running node can derive
-    /// the entries, so the sweep begins again. An erasure in progress begins again as a whole: it may lack deletes too.
+    /// the entries, so the sweep begins again. An erasure in progress then begins again: it may lack deletes too.
     #[must_use]
     pub fn without_local_entries(self) -> Self {
-        if self.erases_before.is_some() && self.phase != CompactionPhase::Done {
-            return Self { phase: CompactionPhase::AwaitingDeletes, has_local_entries: false, ..self };
-        }
         Self { phase: CompactionPhase::Sweeping(0), erases_before: None, has_local_entries: false, ..self }
     }
 
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_erasure_replaces_an_upgrade_but_waits_for_an_earlier_erasure() {
+    fn an_erasure_waits_for_the_sweep_of_an_upgrade_and_for_an_earlier_erasure() {
         let all = [
             AwaitingDeletes,
             Sweeping(0),
@@ -142,15 +142,15 @@ mod tests {
             CompactingTheRest,
         ];
         let (phases, state) = run(Compaction::at_activation(true), Some(WallTime(5)));
-        assert_eq!((&phases[..], state.erased_before), (&all[..], Some(WallTime(5))));
-        let erasing = Compaction::at_activation(true).following(Some(WallTime(5)), 1).advanced(0, 4);
+        assert_eq!((phases, state.erased_before), ([&all[1..3], &all].concat(), Some(WallTime(5))));
+        let erasing = Compaction::at_activation(false).following(Some(WallTime(5)), 1).advanced(0, 4);
         let (phases, state) = run(erasing, Some(WallTime(9)));
         assert_eq!((phases, state.erased_before), ([&all[1..], &all].concat(), Some(WallTime(9))));
     }
 
     #[test]
     fn a_layout_change_begins_an_erasure_again_unless_it_has_ended() {
-        let erasing = Compaction::at_activation(true).following(Some(WallTime(5)), 1).advanced(0, 4);
+        let erasing = Compaction::at_activation(false).following(Some(WallTime(5)), 1).advanced(0, 4);
         assert_eq!(erasing.following(Some(WallTime(5)), 2).phase, AwaitingDeletes);
         assert_eq!(run(erasing, Some(WallTime(5))).1.following(Some(WallTime(5)), 2).phase, Done);
     }
@@ -166,7 +166,7 @@ mod tests {
             (vec![Sweeping(0), Sweeping(2), Compacting(0), Compacting(2)], true)
         );
         let erasing = Compaction::at_activation(false).following(requested, 1).advanced(0, 4);
-        assert_eq!(erasing.without_local_entries().phase, AwaitingDeletes);
+        assert_eq!(run(erasing.without_local_entries(), requested).0[..3], [Sweeping(0), Sweeping(2), AwaitingDeletes]);
     }
 
     #[test]
