@@ -51,7 +51,7 @@ impl Threads {
                 (oneshot::channel(), is_loaded.clone(), own.schedule.subscribe());
             own.recorders.push(share.recorder.clone());
             own.sent.push(sent);
-            // A send fails only if the run has given up.
+            // A send fails only if the run has dropped its receivers.
             let work = move || match connection::block_on(share.run(&is_loaded, schedule)) {
                 Ok(counts) => _ = ended.send(counts),
                 Err(failure) => _ = is_loaded.try_send(Err(failure)),

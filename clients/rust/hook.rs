@@ -13,7 +13,7 @@ use crate::object::{Context, Object, Written};
 
 /// Sees each call before it is sent, and may change its options.
 pub trait Hook: Debug + Send + Sync {
-    /// Returns what takes the replies. A caller that gives up drops it.
+    /// Returns the callback for the replies. A cancelled request drops it.
     fn begin(&self, call: Call<'_>) -> Ending;
 }
 

@@ -1,4 +1,4 @@
-//! A page of a listing that is under way, and how it ends.
+//! A page of a listing in flight, and its outcome.
 
 use bytes::Bytes;
 use cartwheel::coordination::listing::CursorError;
