@@ -66,7 +66,9 @@ impl Repository {
                 of_release_0_1 = Some(id.to_owned());
             }
         }
-        if let Some(backup) = of_release_0_1.filter(|_| backups.is_empty()) {
+        if backups.is_empty()
+            && let Some(backup) = of_release_0_1
+        {
             return Err(BackupError::OfRelease01 { backup });
         }
         Ok(backups.into_iter().rev().map(|((_, id), files)| Listed { id, files }).collect())

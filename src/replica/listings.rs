@@ -46,7 +46,10 @@ impl<A: Clone> Replica<A> {
         let mut start = ListStart { buckets: self.buckets(slice), sums: Vec::new(), origin };
         // Equal sums prove equal registers, but not that they are votes (CONSENSUS.md, "Reads", rule 3).
         let needs_votes = list.wants_values() && ring.bucket_of(list.bucket).is_none_or(|own| own.is_linearizable());
-        let Some(terms) = list.terms.as_ref().filter(|_| !needs_votes && self.failure().is_none()) else {
+        if needs_votes || self.failure().is_some() {
+            return start;
+        }
+        let Some(terms) = &list.terms else {
             return start;
         };
         let bits = ring.layout().partition_bits();
@@ -86,9 +89,14 @@ impl<A: Clone> Replica<A> {
         let counts = !has_lost && self.counts_for_reads((ring, node), slice, list);
         let is_linearizable = ring.bucket_of(list.bucket).is_none_or(|bucket| bucket.is_linearizable());
         for ((key, is_live), record) in listed.keys.iter().zip(&mut listed.records) {
-            let key =
-                StoredKey::parse(key.clone()).ok().filter(|_| counts && *is_live && Record::check(record).is_ok());
-            let state = key.and_then(|key| self.state_for_reads(&key, record, is_linearizable));
+            let mut state = None;
+            if counts
+                && *is_live
+                && Record::check(record).is_ok()
+                && let Ok(key) = StoredKey::parse(key.clone())
+            {
+                state = self.state_for_reads(&key, record, is_linearizable);
+            }
             if state.is_none() || record.len() > RECORD_LEN_MAX {
                 *record = Bytes::new();
             }
