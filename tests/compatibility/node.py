@@ -98,7 +98,7 @@ class Node(Cluster):
 
     def client(self, **login):
         tls = Tls.from_directory(self.directory / ("ca" if login else "admin"))
-        return Client(self.address(1), tls=tls, timeout=60, attempt_timeout=30, **login)
+        return Client(self.address(1), tls=tls, timeout=60, attempt_timeout=30, connect_timeout=30, **login)
 
     def redis(self):
         return contextlib.closing(Connection(self.port + 3, Tls.from_directory(self.directory / "admin").context))

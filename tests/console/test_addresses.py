@@ -11,7 +11,7 @@ def test_no_bucket_stands_in_for_a_missing_one(open_cluster, page):
         expect(section(page, "No such bucket")).not_to_contain_text("restore")
         expect(page.locator("main form")).to_have_count(0)
     page.goto(f"{open_cluster.url()}/#keys/d%65fault")
-    expect(page.get_by_label("Bucket")).to_have_value("default")
+    expect(page.get_by_role("combobox", name="Bucket")).to_have_value("default")
 
 
 def test_a_bucket_that_is_deleted_while_it_is_open_gives_way_to_its_restore_command(open_cluster, page):

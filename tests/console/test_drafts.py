@@ -35,7 +35,7 @@ def test_each_way_out_of_a_changed_item_is_a_question(table, page, answers):
         lambda: read_key(page, "ada/2"),
         lambda: press(page, "Cancel"),
         lambda: page.evaluate("history.back()"),
-        lambda: page.get_by_label("Bucket").select_option("default"),
+        lambda: page.get_by_role("combobox", name="Bucket").select_option("default"),
         lambda: open_page(page, "Ring"),
         lambda: page.evaluate("location.reload()"),
     ]:
@@ -44,7 +44,7 @@ def test_each_way_out_of_a_changed_item_is_a_question(table, page, answers):
             leave()
         expect(page).to_have_url(table.url)
         expect(editor(page)).to_have_value(DRAFT)
-        expect(page.get_by_label("Bucket")).to_have_value(table.name)
+        expect(page.get_by_role("combobox", name="Bucket")).to_have_value(table.name)
 
     answers.append(True)
     other_key.click()

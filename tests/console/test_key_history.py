@@ -39,7 +39,7 @@ def test_a_key_shows_its_changes_with_the_newest_first(open_cluster, page):
     read_key(page, "never")
     expect(section(page, TITLE)).to_contain_text("no change of this key")
 
-    page.get_by_label("Bucket").select_option("default")
+    page.get_by_role("combobox", name="Bucket").select_option("default")
     expect(section(page, "Values")).to_contain_text("Choose a key")
     read_key(page, "never")
     expect(section(page, "Values")).to_contain_text("not found")

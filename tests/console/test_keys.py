@@ -80,7 +80,7 @@ def test_the_pages_of_a_listing_have_every_key(open_cluster, page, tmp_path):
         re.compile("limit=50"), lambda route: route.continue_(url=route.request.url.replace("limit=50", "limit=7"))
     )
     page.goto(f"{open_cluster.url()}/#keys/default")
-    page.get_by_label("Bucket").select_option("paged")
+    page.get_by_role("combobox", name="Bucket").select_option("paged")
     keys = section(page, "Keys").get_by_role("listitem")
     expect(keys).to_have_count(50)
     first_page = keys.all_text_contents()

@@ -82,7 +82,7 @@ def test_a_partitioned_bucket_is_queried_by_partition_key_and_prefix(open_cluste
     page.get_by_label("Sort key prefix").fill("in-")
     query(page, "ada")
     expect(section(page, "Query").locator("tbody tr")).to_have_text(["ada/in-1of ada/in-1", "ada/in-2of ada/in-2"])
-    page.get_by_label("Bucket").select_option("default")
+    page.get_by_role("combobox", name="Bucket").select_option("default")
     expect(section(page, "Query")).to_be_hidden()
 
 

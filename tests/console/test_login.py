@@ -23,7 +23,7 @@ def test_a_user_is_offered_only_the_buckets_of_its_grants(cluster, page):
     log_in(page, f"{cluster.url()}/#keys/default", "clerk")
     expect(section(page, "No access")).to_contain_text("cartwheel user grant clerk read --bucket default")
     open_page(page, "Keys")
-    expect(page.get_by_label("Bucket").get_by_role("option")).to_have_text(["carts"])
+    expect(page.get_by_role("combobox", name="Bucket").get_by_role("option")).to_have_text(["carts"])
     page.get_by_role("button", name="cart:7").click()
     expect(page.locator("pre")).to_have_text("tea")
 

@@ -197,7 +197,7 @@ def test_the_buckets_of_the_nodes_are_hidden_unless_asked_for(table, page):
     expect(page.locator("main")).not_to_contain_text(re.compile(r"@(?!deleted\.)"))
     page.get_by_role("button", name="buckets of the nodes").click()
     page.get_by_role("link", name="@tables").click()
-    expect(page.get_by_label("Bucket")).to_have_value("@tables")
+    expect(page.get_by_role("combobox", name="Bucket")).to_have_value("@tables")
 
 
 def test_slow_requests_have_key_attributes(tmp_path, page):
