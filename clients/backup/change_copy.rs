@@ -19,6 +19,8 @@ use crate::{BackupError, Repository};
 
 /// How long a request is retried, which outlasts the failover of a proposer and the resolution of its transactions.
 pub const PATIENCE: Duration = Duration::from_secs(60);
+const EXTRA_TIME_MAX: Duration = Duration::from_secs(30);
+
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The requests for histories.
@@ -45,7 +47,8 @@ impl Histories<'_> {
     pub async fn ask<M: Message>(self, message: &M) -> Result<M::Reply, Error> {
         let began = Instant::now();
         loop {
-            match self.client.ask(message).await {
+            // A closing starts over with each attempt, so on a slow cluster only a longer attempt can succeed.
+            match self.client.ask_with_extra_time(message, began.elapsed().min(EXTRA_TIME_MAX)).await {
                 Err(error) if error.is_transient() && began.elapsed() < self.patience => sleep(RETRY_PAUSE).await,
                 reply => return reply,
             }

@@ -259,6 +259,11 @@ impl Client {
         self.0.exchange().ask(message, self.0.time(None)).await
     }
 
+    /// Like [`ask`](Self::ask), for a request on which the node may work for `extra` time beyond the client's timeouts.
+    pub async fn ask_with_extra_time<M: Message>(&self, message: &M, extra: Duration) -> Result<M::Reply, Error> {
+        self.0.exchange().ask(message, self.0.time(None).waiting(extra)).await
+    }
+
     /// A random id by which the nodes recognize the retries of a command. It is not zero, and has 53 bits to fit JSON.
     fn command_id(&self) -> u64 {
         (u128::from_be_bytes(self.new_request_id().0) as u64 >> 11).max(1)
