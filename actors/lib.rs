@@ -7,7 +7,6 @@
 //!   ├── gossip           members, and their heartbeats        nothing: it keeps the newest list
 //!   ├── clock watch      offsets of the peers' clocks         nothing: it measures again
 //!   ├── monitor          finds sick nodes and slow links      the ranking of peers, until the next stall
-//!   ├── range reader     ranges of the store                  requests in flight, which fail
 //!   ├── resolver         resolves abandoned transactions      resolutions, repeated for the next blocked request
 //!   ├── scheduler        admits and throttles job steps       requests for steps, repeated by the jobs
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later

@@ -177,7 +177,7 @@ impl Credit {
     }
 }
 
-/// The shard id of the first extension, below the ids of the ring actor and the range reader.
+/// The shard id of the first extension, below the ids of the ring actor and the `StoreReader`.
 const FIRST_OF_EXTENSIONS: u16 = u16::MAX - 2;
 
 /// Requests in flight to the store.

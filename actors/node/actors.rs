@@ -24,7 +24,7 @@ use crate::hints::HintStoreActor;
 use crate::maintenance::{cleanup, compact, expire, publish_sizes, purge_local_removals, sweep_deleted_buckets};
 use crate::replica::{ReplicaActor, ReplicaParts};
 use crate::ring::RingActor;
-use crate::runtime::{Mailbox, RangeReader, SharedStats};
+use crate::runtime::{Mailbox, SharedStats};
 use crate::shard::ShardStats;
 
 impl NodeParts {
@@ -41,8 +41,6 @@ impl NodeParts {
         )?;
         let supervision = &self.supervision;
         supervision.start("ring", mailboxes.ring, ring_actor);
-        let range_reader = RangeReader::new(node, Arc::clone(store));
-        supervision.start("range reader", mailboxes.ranges, range_reader);
         let starts = Arc::new(StartNumbers::default());
         for (shard, mailboxes) in (0..).zip(mailboxes.shards) {
             let started = self.start_shard(ShardId(shard), mailboxes, &starts);

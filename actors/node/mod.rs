@@ -194,15 +194,19 @@ impl Starting {
     {
         let supervision = Arc::clone(&self.parts.supervision);
         let start = move || supervision.start(name, Mailbox::new(), JobActor(run));
-        // No extension can have this name.
-        self.parts.options.runtime.shards.run_extension("@jobs", Box::new(start));
+        self.parts.options.runtime.shards.run_job(0, Box::new(start));
+    }
+
+    pub fn job_threads(&self) -> crate::runtime::JobThreads {
+        let NodeOptions { runtime, shards, .. } = &self.parts.options;
+        crate::runtime::JobThreads::beside(Arc::clone(&runtime.shards), *shards)
     }
 
     fn start_drainers(&self) {
         let NodeParts { background, tails, services, options, .. } = &self.parts;
         let node = Arc::clone(background);
         let watches = Watches::new(Arc::clone(&node), Arc::clone(tails), Arc::clone(&services.drain), &options.config);
-        let drainers = Arc::new(Drainers { node, gateway: self.gateway.clone(), watches });
+        let drainers = Arc::new(Drainers { node, gateway: self.gateway.clone(), watches, threads: self.job_threads() });
         self.start_job("drainer", move || Arc::clone(&drainers).run());
     }
 

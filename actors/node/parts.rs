@@ -10,7 +10,7 @@ use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::EXTENSION_REQUESTS_MAX;
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
-use cartwheel::store::{ReadPriority, StoreError};
+use cartwheel::store::StoreError;
 use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
@@ -32,14 +32,13 @@ use crate::gossip::{ClusterClock, GossipActor, Members, MonitorActor, MonitorHan
 use crate::hints::HintStoreActor;
 use crate::replica::{LargeRecordMap, ReplicaActor};
 use crate::ring::{RingActor, StoreRefusal, first_ring};
-use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::runtime::{ClientMemory, Mailbox, NodeLog, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::{Gateway, NodeStatsSources, Services};
 use crate::shard::{BucketMeter, PeerStates, RequestLog, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 
 pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,
-    pub ranges: Mailbox<RangeReader>,
     pub hints: Mailbox<HintStoreActor>,
     pub scheduler: Mailbox<SchedulerActor>,
     pub gc: Mailbox<GcActor>,
@@ -61,7 +60,6 @@ impl Mailboxes {
         let shard = |_| ShardMailboxes { replica: Mailbox::new(), coordinator: Mailbox::new() };
         Self {
             ring: Mailbox::new(),
-            ranges: Mailbox::new(),
             hints: Mailbox::new(),
             scheduler: Mailbox::new(),
             gc: Mailbox::new(),
@@ -309,7 +307,7 @@ fn background(
         peers: peers.clone(),
         members: members.clone(),
         scheduler: SchedulerHandle(mailboxes.scheduler.address()),
-        reader: StoreReader { node, actor: mailboxes.ranges.address(), priority: ReadPriority::Background },
+        reader: StoreReader::attach(node, &options.runtime.store, options.shards),
         store: Arc::downgrade(&options.runtime.store),
         rebuild: Arc::clone(rebuild),
         ring_actor: mailboxes.ring.address(),

@@ -19,6 +19,9 @@ pub trait Shards: Send + Sync {
     /// while a shard is blocked.
     fn run_http(&self, thread: u16, work: Box<dyn FnOnce() + Send>);
 
+    /// Runs work on one of the threads of the drainers and the indexer, which the first call starts.
+    fn run_job(&self, thread: u16, work: Box<dyn FnOnce() + Send>);
+
     /// Stops the threads of all shards and extensions, without waiting for the threads to exit.
     fn stop(&self);
 }
@@ -29,6 +32,7 @@ pub struct ArbiterShards {
     shards: Mutex<Arbiters<ShardId>>,
     extensions: Mutex<Arbiters<&'static str>>,
     http: Mutex<Arbiters<u16>>,
+    jobs: Mutex<Arbiters<u16>>,
 }
 
 /// The running threads. Stopping does not join the threads, because a blocked thread would never exit.
@@ -57,8 +61,13 @@ impl Shards for ArbiterShards {
         run_on(&self.http, thread, work);
     }
 
+    fn run_job(&self, thread: u16, work: Box<dyn FnOnce() + Send>) {
+        run_on(&self.jobs, thread, work);
+    }
+
     fn stop(&self) {
         stop_all(&self.http);
+        stop_all(&self.jobs);
         stop_all(&self.extensions);
         stop_all(&self.shards);
     }
@@ -96,6 +105,10 @@ impl Shards for LocalShards {
     }
 
     fn run_http(&self, _thread: u16, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+
+    fn run_job(&self, _thread: u16, work: Box<dyn FnOnce() + Send>) {
         work();
     }
 

@@ -2,9 +2,8 @@
 //!
 //! Each history belongs to one node, without a lease: of two drainers, only one can put a segment.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +23,7 @@ use super::pass::Passes;
 use crate::background::NodeContext;
 use crate::feed::Watches;
 use crate::ring::push_layout;
+use crate::runtime::{JobThreads, SharedStats};
 use crate::server::Gateway;
 
 /// How often the node recomputes which histories it drains.
@@ -52,26 +52,27 @@ pub(crate) struct Drainers {
     pub(crate) gateway: Gateway,
     /// Not the watches of the clients, which could use up the credits.
     pub(crate) watches: Watches,
+    pub(crate) threads: JobThreads,
 }
 
 struct Running {
     name: String,
-    progress: Rc<Progress>,
+    progress: Arc<SharedStats<Progress>>,
     abort: AbortHandle,
 }
 
 /// What a drainer publishes.
 struct Progress {
-    lag: RefCell<Lag>,
+    lag: Lag,
     /// See [`Control::backed_up_ms`].
-    backed_up_ms: Cell<u64>,
+    backed_up_ms: u64,
 }
 
 /// The drainer of one history.
 struct Drain<'a> {
     passes: Passes<'a>,
     gateway: &'a Gateway,
-    progress: Rc<Progress>,
+    progress: Arc<SharedStats<Progress>>,
     /// A number at or below that of the last segment.
     last: Cell<u64>,
     /// Whether every proposer is known to have heard of the history.
@@ -92,17 +93,10 @@ impl Drainers {
             }
             for (id, (source, bucket)) in histories {
                 running.entry(id).or_insert_with(|| {
-                    let log = Log { node: &self.node, bucket };
-                    let lag = RefCell::new(Lag::new(self.node.now()));
-                    let progress = Rc::new(Progress { lag, backed_up_ms: Cell::new(0) });
-                    let drain = Drain {
-                        passes: Passes { watches: &self.watches, log, source: source.id },
-                        gateway: &self.gateway,
-                        progress: Rc::clone(&progress),
-                        last: Cell::new(0),
-                        is_announced: Cell::new(false),
-                    };
-                    let (drain, abort) = abortable(drain.run());
+                    let progress = Progress { lag: Lag::new(self.node.now()), backed_up_ms: 0 };
+                    let progress = Arc::new(SharedStats::new(progress));
+                    let (own, shared, source_id) = (Arc::clone(&self), Arc::clone(&progress), source.id);
+                    let (drain, abort) = abortable(self.threads.run(id, move || own.drain(source_id, bucket, shared)));
                     drains.push(drain);
                     Running { name: source.name.clone(), progress, abort }
                 });
@@ -117,15 +111,26 @@ impl Drainers {
         }
     }
 
+    async fn drain(self: Arc<Self>, source: BucketId, bucket: Arc<Bucket>, progress: Arc<SharedStats<Progress>>) {
+        let drain = Drain {
+            passes: Passes { watches: &self.watches, log: Log { node: &self.node, bucket }, source },
+            gateway: &self.gateway,
+            progress,
+            last: Cell::new(0),
+            is_announced: Cell::new(false),
+        };
+        join3(drain.drain(), drain.announce(), drain.retain()).await;
+    }
+
     fn publish(&self, running: &BTreeMap<BucketId, Running>) {
         let (mut lagging, mut history_lag_ms, mut backup_age_ms) = (Vec::new(), 0, 0);
         let now = self.node.cluster_clock.now();
         for Running { name, progress, .. } in running.values() {
-            let Progress { lag, backed_up_ms } = &**progress;
-            if backed_up_ms.get() > 0 {
-                backup_age_ms = backup_age_ms.max(now.0.saturating_sub(backed_up_ms.get()));
+            let Progress { lag, backed_up_ms } = &*progress.lock();
+            if *backed_up_ms > 0 {
+                backup_age_ms = backup_age_ms.max(now.0.saturating_sub(*backed_up_ms));
             }
-            let (behind, error) = (lag.borrow().at(self.node.now()), lag.borrow().error.clone());
+            let (behind, error) = (lag.at(self.node.now()), lag.error.clone());
             let lag_ms = behind.as_millis() as u64;
             history_lag_ms = history_lag_ms.max(lag_ms);
             if behind >= LAG_MAX && lagging.len() < LAGGING_MAX {
@@ -151,17 +156,13 @@ fn histories(ring: &Ring) -> BTreeMap<BucketId, (Arc<Bucket>, Arc<Bucket>)> {
 }
 
 impl Drain<'_> {
-    async fn run(self) {
-        join3(self.drain(), self.announce(), self.retain()).await;
-    }
-
     async fn drain(&self) {
         let (log, mut known, mut least) = (&self.passes.log, None, 0);
         loop {
             let began = Instant::now();
             let outcome = self.pass(&mut known, least).await;
             least = self.last.get();
-            self.progress.lag.borrow_mut().note(&outcome, log.node.now());
+            self.progress.lock().lag.note(&outcome, log.node.now());
             match outcome {
                 Ok(true) => sleep_until(began + PASS_INTERVAL).await,
                 // A request that closes the history has put the segment.
@@ -235,7 +236,7 @@ impl Drain<'_> {
             return self.gateway.ask(&self.gateway.own_caller(), &purge, 0).await.map(drop);
         }
         let (control, version) = log.control().await?;
-        self.progress.backed_up_ms.set(if source.is_deleted() { 0 } else { control.backed_up_ms });
+        self.progress.lock().backed_up_ms = if source.is_deleted() { 0 } else { control.backed_up_ms };
         log.delete(control.deleted..control.first).await?;
         let candidates = Search::new(control.first, Some(self.last.get().min(control.first + DROPS_MAX)));
         let (first, newest_ms) = log.search(candidates, |segment| segment.has_expired(source.history_ms, now)).await?;

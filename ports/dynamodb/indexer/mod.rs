@@ -20,7 +20,7 @@ use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel::time::Moment;
 use cartwheel_actors::Gateway;
 use cartwheel_actors::node::Starting;
-use cartwheel_actors::runtime::{Clock, Runtime};
+use cartwheel_actors::runtime::{Clock, JobThreads, Runtime};
 use futures::StreamExt;
 use futures::future::join3;
 use futures::stream::FuturesUnordered;
@@ -35,6 +35,7 @@ pub use position::is_indexer_position;
 use schedule::Schedule;
 use visit::{IndexerProgress, visit};
 
+/// The visits at a time and their requests in flight, for each thread.
 const VISITS_AT_ONCE: usize = 4;
 const REQUESTS_MAX: usize = 1024;
 
@@ -53,18 +54,21 @@ const DELETES_AT_ONCE: usize = 256;
 /// How often the node looks whether a disabled stream has expired.
 const STREAM_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Starts the indexer of a node, on a thread of its own. Every node needs one, whether or not it serves the API.
+/// Starts the indexer of a node, on threads that serve no shard. Every node needs one, whether or not it serves the API.
 pub fn start_indexer(runtime: &Runtime, node: &Starting) -> MovedEntries {
-    let gateway = node.gateway.with_credits(REQUESTS_MAX);
+    let threads = node.job_threads();
+    let gateway = node.gateway.with_credits(REQUESTS_MAX * threads.count());
     let clock = Arc::clone(&runtime.clock);
     let moved = MovedEntries::default();
     let shared = moved.clone();
     // A restart loses only the progress since the last stored cursor.
     node.start_job("indexer", move || {
         let (gateway, moved, clock) = (gateway.clone(), moved.clone(), Arc::clone(&clock));
+        let threads = threads.clone();
         async move {
             let session = Session::new(&gateway, &moved, gateway.own_caller(), &|| false).as_node();
-            join3(run(&session, &*clock), delete_moved_entries(&session), remove_expired_streams(&session)).await;
+            join3(run(&session, &*clock, &threads), delete_moved_entries(&session), remove_expired_streams(&session))
+                .await;
         }
     });
     shared
@@ -118,7 +122,7 @@ async fn remove_expired_streams(session: &Session<'_>) {
     }
 }
 
-async fn run(session: &Session<'_>, clock: &dyn Clock) {
+async fn run(session: &Session<'_>, clock: &dyn Clock, threads: &JobThreads) {
     let gateway = session.gateway;
     let mut schedule = Schedule::default();
     let mut resting = BTreeMap::<BucketId, IndexerProgress>::new();
@@ -143,11 +147,15 @@ async fn run(session: &Session<'_>, clock: &dyn Clock) {
             backfilled.retain(|table, _| tables.contains_key(table));
             gateway.set_indexer_progress(backfill_progress(gateway, &ring, tables.into_keys(), &backfilled));
         }
-        while visits.len() < VISITS_AT_ONCE
+        while visits.len() < VISITS_AT_ONCE * threads.count()
             && let Some((table, sweeps)) = schedule.begin(now)
         {
             let mut progress = resting.remove(&table).unwrap_or_default();
-            visits.push(async move { (table, visit(session, table, &mut progress, sweeps).await, progress) });
+            let (gateway, moved) = (gateway.clone(), session.moved.clone());
+            visits.push(threads.run(table, move || async move {
+                let session = Session::new(&gateway, &moved, gateway.own_caller(), &|| false).as_node();
+                (table, visit(&session, table, &mut progress, sweeps).await, progress)
+            }));
         }
         tokio::select! {
             biased;

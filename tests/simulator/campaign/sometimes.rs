@@ -49,7 +49,6 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a panic of a coordinator",
     "a panic of a link",
     "a panic of the ring",
-    "a panic of the range reader",
     "a panic of the hint store",
     "a panic of anti-entropy",
     "a panic of the scrub",

@@ -143,7 +143,6 @@ fn told(actor: &str) -> &'static str {
         "coordinator" => "a panic of a coordinator",
         "link" => "a panic of a link",
         "ring" => "a panic of the ring",
-        "range reader" => "a panic of the range reader",
         "hint store" => "a panic of the hint store",
         "anti-entropy" => "a panic of anti-entropy",
         "scrub" => "a panic of the scrub",
