@@ -53,6 +53,8 @@ planted_bugs! {
     ListOneOwner,
     /// An owner confirms the leaves of a listing, whatever its own sums are.
     ConfirmOtherSums,
+    /// The ballot of a register stays cached when a later record is too large for the cache.
+    KeepACachedBallot,
     /// A listing returns the values of the first owner, whatever the others have.
     ListValuesOfOneOwner,
     /// A listing shows a key that one owner has deleted, without a get.

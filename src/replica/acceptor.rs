@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use super::ballot_cache::StoredBallot;
 use super::command::{Action, Command, Effect, ReplicaReply};
 use super::disk_space;
 use super::found::Found;
@@ -94,6 +95,25 @@ impl<A: Clone> Replica<A> {
             }
             _ => None,
         }
+    }
+
+    /// The reply to a read of a register whose ballot is in memory; `None` for any other command.
+    pub(super) fn read_cached_ballot(&mut self, command: &Command<A>) -> Option<AcceptorReply> {
+        let Action::Acceptor(stage, AcceptorRequest::Read) = command.action else {
+            return None;
+        };
+        let (key, slice) = (&command.key, command.key.slice());
+        if self.holds.contains(key) || self.loads.is_loading(key) || !self.promises().serves(slice, stage) {
+            return None;
+        }
+        let StoredBallot { ballot, is_marked } = self.pipeline.committed_ballot(key)?;
+        Some(AcceptorReply::Holds {
+            recovery_state: self.promises().recovery_state(slice),
+            ballot,
+            is_vote: self.counts_as_vote(slice, ballot, is_marked),
+            record: Bytes::new(),
+            time: WallTime::UNKNOWN,
+        })
     }
 
     pub fn dedup_histories(&mut self) -> &mut DedupHistories {

@@ -6,6 +6,8 @@ use std::hint::black_box;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::ballot_cache::{BallotCache, StoredBallot};
+use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::StoredKey;
 use crate::util::UnorderedMap;
@@ -16,6 +18,9 @@ const TABLES: usize = 256;
 
 /// Limit on the used entries that the CLOCK hand skips per insert. Without the limit, one insert could scan millions.
 const SPARED_MAX: usize = 256;
+
+/// The ballots take at most this part of the cache. For records of 1 kB, they cover ten times as many keys as the rest.
+const BALLOTS_PART: usize = 8;
 
 /// CLOCK cache (Corbató, "A Paging Experiment with the Multics System", 1968): the hand evicts the first
 /// record that was not used since its last pass.
@@ -32,8 +37,12 @@ pub(super) struct RecordCache {
     /// Added to the seed, by the low byte of a key's partition. A new number makes the partition's entries unreachable.
     salts: Box<[u32; 256]>,
     refused: Seen,
+    /// Current for each key without an entry: a record that is refused or evicted leaves its ballot here.
+    ballots: BallotCache,
     bytes: usize,
     bytes_max: usize,
+    /// The part of `bytes_max` for entries: all of it, until the first register needs room for ballots.
+    entry_bytes_max: usize,
 }
 
 impl RecordCache {
@@ -44,13 +53,15 @@ impl RecordCache {
             seed,
             salts: Box::new([0; 256]),
             refused: Seen::default(),
+            ballots: BallotCache::new(bytes_max / BALLOTS_PART),
             bytes: 0,
             bytes_max,
+            entry_bytes_max: bytes_max,
         }
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.ballots.bytes()
     }
 
     /// Prefetches the entries of these keys into the CPU cache. Each stage is a short loop, so that the memory accesses
@@ -69,25 +80,43 @@ impl RecordCache {
         Record::digest_unchecked(self.find(key)?.record())
     }
 
+    /// The ballot of a register. The entry does not count as used, since its ballot outlasts its eviction.
+    pub(super) fn ballot(&mut self, key: &StoredKey) -> Option<StoredBallot> {
+        let hash = self.hash(key);
+        match self.tables[table_of(hash)].get(&hash).filter(|entry| entry.is_of(key)) {
+            Some(entry) => StoredBallot::of(entry.record()),
+            None => self.ballots.get(hash),
+        }
+    }
+
     pub(super) fn insert(&mut self, key: &StoredKey, record: &Bytes) {
-        let cost = CacheEntry::cost_of(key.as_bytes().len() + record.len());
+        let (hash, cost) = (self.hash(key), CacheEntry::cost_of(key.as_bytes().len() + record.len()));
+        if Record::is_register(record) {
+            self.entry_bytes_max = self.bytes_max.saturating_sub(self.ballots.bytes_max());
+        }
         // A few large records would evict everything else.
         if cost > self.bytes_max / 8 {
-            return self.remove(key);
-        }
-        let hash = self.hash(key);
-        if let Some(entry) = self.tables[table_of(hash)].get_mut(&hash) {
+            if failpoints::is_planted(PlantedBug::KeepACachedBallot) && self.ballots.get(hash).is_some() {
+                return;
+            }
+            self.remove(key);
+            self.ballots.insert(hash, record);
+        } else if let Some(entry) = self.tables[table_of(hash)].get_mut(&hash) {
             self.bytes = self.bytes + cost - entry.cost();
             entry.set(key, record);
             entry.used = true;
         } else if self.admits(hash, cost) {
             self.add(hash, key, record);
+        } else {
+            self.ballots.insert(hash, record);
         }
-        self.evict();
+        // A cache that has to shrink does so in steps, which stall no shard.
+        self.evict(self.entry_bytes_max.max(self.bytes.saturating_sub(2 * cost)));
     }
 
     /// Empties the entry of a key. The entry's slot is freed when the CLOCK hand reaches it.
     pub(super) fn remove(&mut self, key: &StoredKey) {
+        self.ballots.remove(self.hash(key));
         if let Some(removed) = self.find(key).map(std::mem::take) {
             self.bytes -= removed.cost() - CacheEntry::cost_of(0);
         }
@@ -117,7 +146,7 @@ impl RecordCache {
     }
 
     fn admits(&mut self, hash: u64, cost: usize) -> bool {
-        self.bytes + cost <= self.bytes_max || self.refused.again(hash, self.clock.len())
+        self.bytes + cost <= self.entry_bytes_max || self.refused.again(hash, self.clock.len())
     }
 
     /// Adds an entry marked as unused, so that the CLOCK hand evicts the entry unless it is read again.
@@ -128,9 +157,9 @@ impl RecordCache {
         self.clock.push_back(hash);
     }
 
-    fn evict(&mut self) {
+    fn evict(&mut self, bytes_left: usize) {
         let mut spared = 0;
-        while self.bytes > self.bytes_max
+        while self.bytes > bytes_left
             && let Some(hash) = self.clock.pop_front()
         {
             let table = &mut self.tables[table_of(hash)];
@@ -138,9 +167,13 @@ impl RecordCache {
             if was_used && spared < SPARED_MAX {
                 spared += 1;
                 self.clock.push_back(hash);
-            } else {
-                self.bytes -= table.remove(&hash).map_or(0, |entry| entry.cost());
+            } else if let Some(entry) = table.remove(&hash) {
+                self.bytes -= entry.cost();
                 table.shrink();
+                // An emptied entry has no record, and its key may have a newer ballot by now.
+                if !entry.record().is_empty() {
+                    self.ballots.insert(hash, entry.record());
+                }
             }
         }
     }
@@ -261,7 +294,8 @@ mod tests {
     fn a_full_cache_admits_a_record_only_on_its_second_use() {
         let mut cache = RecordCache::new(20_000, 7);
         let hash = |at: u64| at.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let once = Bytes::from_static(b"once");
+        // Its first byte lacks the flag of a register, which would take room for ballots.
+        let once = Bytes::from_static(b"data");
         (0..1_000).for_each(|at| cache.insert(&key(hash(at)), &once));
         let kept: Vec<u64> = (0..1_000).filter(|at| cache.get(&key(hash(*at))).is_some()).collect();
         assert!(kept.len() > 140 && kept.iter().all(|at| *at < 160), "{kept:?}");
@@ -330,5 +364,38 @@ mod tests {
         let others = (2..10_000).filter(|key| seen.again(hash(*key), 1000));
         assert!(others.count() < 10);
         assert!(!seen.again(hash(1), 1000));
+    }
+
+    #[test]
+    fn a_ballot_is_that_of_the_last_record_or_unknown() {
+        let dot = crate::version::Dot { origin: crate::version::Origin(1), counter: 1 };
+        let (mut cache, mut stored, mut known) = (RecordCache::new(16_000, 7), [None; 150], 0);
+        for step in 1..40_000_u64 {
+            let drawn = xxh3_64_with_seed(&step.to_be_bytes(), 1);
+            let at = drawn % 150;
+            match drawn >> 56 {
+                0 => {
+                    cache.remove_partition(PartitionId(0));
+                    stored = [None; 150];
+                }
+                1..20 => {
+                    cache.remove(&key(at));
+                    stored[at as usize] = None;
+                }
+                kind => {
+                    let value = vec![0; if kind < 40 { 3000 } else { 300 }].into();
+                    let value = crate::message::client::Sibling { value, attributes: None, expires_ms: None };
+                    let record = Record::with_vote(Record::of_change(Some(value), step, dot), kind % 2 == 0);
+                    cache.insert(&key(at), &record);
+                    stored[at as usize] = StoredBallot::of(&record);
+                }
+            }
+            let asked = (drawn >> 16) % 150;
+            let ballot = cache.ballot(&key(asked));
+            assert!(ballot.is_none() || ballot == stored[asked as usize], "step {step}");
+            known += usize::from(ballot.is_some() && cache.get(&key(asked)).is_none());
+            assert!(cache.bytes() <= 16_000);
+        }
+        assert!(known > 10_000, "only {known} ballots have outlasted their records");
     }
 }

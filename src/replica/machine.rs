@@ -286,7 +286,7 @@ impl<A: Clone> Replica<A> {
             let has = dots.iter().all(|dot| clocks.covers(slice, *dot));
             return effects.push(command.reply(ReplicaReply::Processed(has)));
         }
-        if let Some(reply) = self.serve_key_promise(&command) {
+        if let Some(reply) = self.serve_key_promise(&command).or_else(|| self.read_cached_ballot(&command)) {
             return effects.push(command.reply(ReplicaReply::Acceptor(reply)));
         }
         if let Action::Acceptor(

@@ -14,6 +14,7 @@
 //! again (REPLICATION.md, "Origins and dots").
 
 mod acceptor;
+mod ballot_cache;
 mod bulk;
 mod cache;
 mod command;

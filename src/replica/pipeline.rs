@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::ballot_cache::StoredBallot;
 use super::cache::RecordCache;
 use super::command::{Action, Command, Effect, ReplicaReply};
 use super::dead_ranges::DeadRanges;
@@ -169,6 +170,11 @@ impl<A: Clone> Pipeline<A> {
             && (summary.has_leaf(self.trees.leaf_sum(key)) || self.cache.digest(key) == Some(summary.digest))
     }
 
+    /// The ballot of a committed register, if memory has it.
+    pub(super) fn committed_ballot(&mut self, key: &StoredKey) -> Option<StoredBallot> {
+        if self.overlay.get(key).is_some() { None } else { self.cache.ballot(key) }
+    }
+
     /// Caches a record that was read from the store.
     pub(super) fn remember(&mut self, key: &StoredKey, record: &Bytes) {
         self.cache.insert(key, record);
@@ -300,6 +306,7 @@ impl<A: Clone> Pipeline<A> {
     pub(super) fn lose(&mut self, key: &StoredKey, origin: Origin, effects: &mut Vec<Effect<A>>) {
         self.clocks.lose(key.slice(), origin);
         self.promises.lose(key.slice());
+        self.cache.remove(key);
         if self.open.is_none() {
             self.batch_for(Durability::Buffered, effects);
         }

@@ -87,3 +87,8 @@ fn directed_interleavings_are_linearizable() {
         }
     }
 }
+
+#[test]
+fn a_cached_ballot_confirms_no_overwritten_value() {
+    crate::seeds::assert_clean(crate::cases::cached_ballots::read_at_a_stale_owner);
+}

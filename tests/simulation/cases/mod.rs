@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod blocking_read_repair;
 pub mod bulk_transfers;
+pub mod cached_ballots;
 pub mod conditional_puts;
 pub mod corruption;
 pub mod credits;

@@ -148,6 +148,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
         Showing("PagePastDeadline", &[Values, Fault(Hold), Fault(Pause), Fault(SlowDisk)]),
     ),
     (PlantedBug::CollideRequestIds, With(&[])),
+    (PlantedBug::KeepACachedBallot, In(cases::cached_ballots::read_at_a_stale_owner)),
     (PlantedBug::ConfirmOtherSums, In(cases::listings::after_missed_deletes)),
     (PlantedBug::ListValuesOfOneOwner, In(cases::listings::after_missed_deletes)),
     (PlantedBug::ListDisputedKeys, In(cases::listings::after_missed_deletes)),
