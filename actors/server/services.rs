@@ -15,7 +15,7 @@ use cartwheel::message::client::{
     Get, List, ListItems, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch,
 };
 use cartwheel::message::frame::HEADER_LEN;
-use cartwheel::message::hello::{BACKUP_VERSIONS, PROTOCOL_VERSIONS, VersionRange};
+use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::message::{Kind, Message, decode_exact, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::layout::Authority;
@@ -122,7 +122,7 @@ impl Services {
         remaining_ms: u32,
         is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
-        check_backup_version(kind, caller.version)?;
+        check_backup_version(kind, caller.version, self.shards.ring.read().active_version())?;
         let bucket = bucket_of(kind, &body)?;
         let authorized = self.authorize(caller, kind, bucket.as_deref());
         let command = audited(kind, &body);
@@ -258,11 +258,15 @@ fn kind_for(role: Role) -> Kind {
         Role::Admin => UserList::KIND,
     }
 }
-/// Refuses the metadata to a program that knows too few settings of buckets: its backup would lack the others.
-fn check_backup_version(kind: Kind, version: u16) -> Result<(), RequestError> {
-    if kind == MetadataExport::KIND && version < BACKUP_VERSIONS.min {
+/// Refuses the metadata to a program that lacks the active cluster version: its backup would lack settings of buckets, or
+/// have records in a form that its format does not allow.
+fn check_backup_version(kind: Kind, version: u16, active: u16) -> Result<(), RequestError> {
+    if kind == MetadataExport::KIND && version < active {
         let offered = VersionRange { max: version, ..PROTOCOL_VERSIONS };
-        return Err(RequestError::UnsupportedVersion { offered, supported: BACKUP_VERSIONS });
+        return Err(RequestError::UnsupportedVersion {
+            offered,
+            supported: VersionRange { min: active, ..PROTOCOL_VERSIONS },
+        });
     }
     Ok(())
 }

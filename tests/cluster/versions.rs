@@ -70,7 +70,7 @@ fn a_program_that_would_back_up_too_few_settings_gets_no_metadata() {
         raw.answer().await.unwrap();
         raw.ask(MetadataExport::KIND, 2, encode_as(MetadataExport::KIND, &MetadataExport {})).await;
         let error = raw.error().await;
-        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 3, "{error}");
+        std::assert_matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 4, "{error}");
         cluster.client(&[0]).await.ask(&MetadataExport {}).await.unwrap();
     });
 }

@@ -17,9 +17,6 @@ pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 /// The data directory of an older cluster is migrated. Clients may still speak protocol version 1.
 pub const CLUSTER_VERSIONS: VersionRange = VersionRange { min: PROTOCOL_VERSIONS.max - 1, ..PROTOCOL_VERSIONS };
 
-/// The protocol versions whose programs know all settings of a bucket, and so may take a backup.
-pub const BACKUP_VERSIONS: VersionRange = VersionRange { min: 3, ..PROTOCOL_VERSIONS };
-
 /// The cluster version of release 2.0, with promises for conditional writes, lost slices, the JSON types of a map's
 /// values, and the times at which users were deleted.
 pub const VERSION_OF_2_0: u16 = 4;

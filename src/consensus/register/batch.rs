@@ -86,6 +86,15 @@ pub(crate) struct Register {
 impl Register {
     /// `None` if the record is not that of a register.
     pub(crate) fn of(record: &Record) -> Option<Self> {
+        Self::parse(record, DedupEntries::parse)
+    }
+
+    /// A register without its dedup entries, which only a write needs.
+    pub(crate) fn to_read(record: &Record) -> Option<Self> {
+        Self::parse(record, |_| Some(DedupEntries::default()))
+    }
+
+    fn parse(record: &Record, entries_of: fn(&[u8]) -> Option<DedupEntries>) -> Option<Self> {
         let Some(stored) = record.versions().first() else {
             return Some(Self::default());
         };
@@ -100,7 +109,7 @@ impl Register {
         };
         let version = state.try_get_u64().ok()?;
         let round = Some(Ballot(stored.stamp.0).round());
-        let mut register = Self { value, version, round, entries: DedupEntries::parse(state)?, ..Self::default() };
+        let mut register = Self { value, version, round, entries: entries_of(state)?, ..Self::default() };
         if !head.is_empty() {
             register.history = Some(Box::new(KeyHistory::parse(head)?));
         }
@@ -369,7 +378,7 @@ pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
     if Ballot::of(record) == Ballot::NONE {
         return None;
     }
-    let register = Register::of(&Record::decode_unchecked(record).ok()?)?;
+    let register = Register::to_read(&Record::decode_unchecked(record).ok()?)?;
     Some(register.history.and_then(|history| history.feed_version()).unwrap_or(register.version))
 }
 

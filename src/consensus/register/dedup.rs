@@ -4,15 +4,17 @@
 //!   evicted timestamp u64 | retry timestamp u64 | length u16 | Redis replies of the last entry, or item outcomes
 //!     | (request id u64 | timestamp u64 | version u64 | verdict u8 | number i64) …
 //! ```
+//!
+//! If the length has its highest bit set, the entries are [packed](super::packed_entries).
 
 use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::item_outcomes;
 use super::item_reply::ItemReply;
 use super::operation::{Change, Operation};
 use super::outcome::{Applied, Payload, Verdict};
+use super::{item_outcomes, packed_entries};
 use crate::failpoints::{self, PlantedBug};
 use crate::time::WallTime;
 use crate::version::Stamp;
@@ -26,7 +28,7 @@ const ENTRIES_MAX: usize = 1024;
 /// The most entries that are kept because they are recent: 2 kB.
 const RECENT_ENTRIES_MAX: usize = 64;
 
-/// The same for an item of a table: 8 kB. Its owners keep the earlier entries in memory.
+/// The same for an item of a table: 3 kB if they are packed. Its owners keep the earlier entries in memory.
 const RECENT_ITEM_ENTRIES_MAX: usize = 256;
 
 /// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
@@ -40,6 +42,8 @@ const REPLIES_LEN_MAX: usize = 4096;
 
 /// The verdict in an entry whose replies or outcome are kept apart from it.
 const REPLIES_TAG: u8 = 8;
+
+const IS_PACKED: u16 = 1 << 15;
 
 pub(super) const ENTRY_LEN: usize = 33;
 
@@ -57,6 +61,14 @@ pub struct DedupPolicy {
     pub(super) recent_ms: u64,
     pub(super) recent_max: usize,
     pub(super) replies: KeptReplies,
+    pub(super) form: Form,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Form {
+    #[default]
+    Fixed,
+    Packed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +83,31 @@ impl DedupPolicy {
     /// For the keys of any bucket but a table. No attempt that is older than `attempt_age_ms` is accepted.
     pub fn of_keys(attempt_age_ms: u64) -> Self {
         let replies = KeptReplies::OfLastEntry;
-        Self { age_max_ms: attempt_age_ms, recent_ms: STALL_MS, recent_max: RECENT_ENTRIES_MAX, replies }
+        Self {
+            age_max_ms: attempt_age_ms,
+            recent_ms: STALL_MS,
+            recent_max: RECENT_ENTRIES_MAX,
+            replies,
+            form: Form::Fixed,
+        }
     }
 
     /// For the items of a table, whose SDKs may retry for `window_ms` without a timestamp.
     pub fn of_items(window_ms: u64) -> Self {
         let replies = KeptReplies::OfAllEntries;
-        Self { age_max_ms: window_ms, recent_ms: u64::MAX, recent_max: RECENT_ITEM_ENTRIES_MAX, replies }
+        Self {
+            age_max_ms: window_ms,
+            recent_ms: u64::MAX,
+            recent_max: RECENT_ITEM_ENTRIES_MAX,
+            replies,
+            form: Form::Fixed,
+        }
+    }
+
+    /// Needs cluster version 4.
+    #[must_use]
+    pub fn packed(self) -> Self {
+        Self { form: Form::Packed, ..self }
     }
 }
 
@@ -99,6 +129,7 @@ pub(super) struct DedupEntries {
     /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
     entries: Vec<Entry>,
     replies: Vec<u8>,
+    form: Form,
     /// Not stored in the record.
     recalled: Option<Box<Recalled>>,
     /// Not stored in the record: the outcomes of an item that the batch has evicted, or has recalled for a retry.
@@ -110,7 +141,11 @@ impl DedupEntries {
         let evicted = Stamp(bytes.try_get_u64().ok()?);
         let repeated = Stamp(bytes.try_get_u64().ok()?);
         let len = bytes.try_get_u16().ok()?;
-        let replies = bytes.split_off(..usize::from(len))?.to_vec();
+        let replies = bytes.split_off(..usize::from(len & !IS_PACKED))?.to_vec();
+        if len & IS_PACKED > 0 {
+            let entries = packed_entries::unpack(bytes)?;
+            return Some(Self { evicted, repeated, entries, replies, form: Form::Packed, ..Self::default() });
+        }
         let mut entries = Vec::with_capacity(bytes.len() / ENTRY_LEN + 1);
         entries.extend_from_slice(bytes.as_chunks().0);
         bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies, ..Self::default() })
@@ -119,15 +154,23 @@ impl DedupEntries {
     /// Encodes the register's `version`, followed by the entries.
     pub(super) fn encode_after(&self, version: u64) -> Vec<u8> {
         let head = [version, self.evicted.0, self.repeated.0].map(u64::to_be_bytes);
-        [head.as_flattened(), &(self.replies.len() as u16).to_be_bytes(), &self.replies, self.entries.as_flattened()]
-            .concat()
+        let (head, entries, len) = (head.as_flattened(), self.entries.as_flattened(), self.replies.len() as u16);
+        if self.form == Form::Fixed {
+            return [head, &len.to_be_bytes(), &self.replies, entries].concat();
+        }
+        let mut state = [head, &(len | IS_PACKED).to_be_bytes(), &self.replies].concat();
+        state.reserve(entries.len() / 2);
+        packed_entries::pack(&self.entries, &mut state);
+        state
     }
 
-    /// The state of a register without the replies that it keeps for retries; `None` if it keeps none.
+    /// The state of a register without the replies that it keeps for retries; `None` if it stays the same. The entries are
+    /// not packed, since a backup may be restored at cluster version 3.
     pub(super) fn without_replies(mut state: &[u8]) -> Option<Vec<u8>> {
         let version = state.try_get_u64().ok()?;
-        let entries = Self::parse(state).filter(|entries| !entries.replies.is_empty())?;
-        Some(Self { replies: Vec::new(), ..entries }.encode_after(version))
+        let entries =
+            Self::parse(state).filter(|entries| !entries.replies.is_empty() || entries.form == Form::Packed)?;
+        Some(Self { replies: Vec::new(), form: Form::Fixed, ..entries }.encode_after(version))
     }
 
     pub(super) fn has_replies_before(&self, time: WallTime) -> bool {
@@ -323,6 +366,7 @@ impl DedupEntries {
 
     /// Evicts old and surplus entries after a batch. `before` is the number of entries before the batch.
     pub(super) fn evict(&mut self, before: usize, now: WallTime, policy: &DedupPolicy) {
+        self.form = policy.form;
         let oldest = WallTime(now.0.saturating_sub(policy.age_max_ms));
         let last = &self.entries[self.len().saturating_sub(policy.recent_max)..];
         let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= policy.recent_ms).count();

@@ -52,7 +52,7 @@ struct History {
 
 impl DedupHistories {
     /// The minimum length of a hot item's record.
-    pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * ENTRY_LEN;
+    pub(crate) const RECORD_LEN_MIN: usize = HOT_ENTRIES * super::packed_entries::PACKED_LEN_MIN;
 
     pub(crate) fn beside_record_cache(record_cache_bytes: usize) -> Self {
         Self { by_key: BTreeMap::new(), entries: 0, outcomes: OutcomeCache::beside_record_cache(record_cache_bytes) }

@@ -28,6 +28,7 @@ mod operation;
 mod outbox;
 mod outcome;
 mod outcome_cache;
+mod packed_entries;
 mod port;
 mod promises;
 mod steady_time;

@@ -245,6 +245,9 @@ impl<C> Proposer<'_, C> {
             // Keep entries for `skew_ms` longer, so that evicting an old entry never refuses a retry within the window.
             proposal.dedup =
                 DedupPolicy::of_items(retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms);
+            if self.machine.ring.active_version() >= crate::message::hello::VERSION_OF_2_0 {
+                proposal.dedup = proposal.dedup.packed();
+            }
         }
         let action = Action::Propose(voters.stage, Box::new(proposal));
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
@@ -313,7 +316,7 @@ impl<C> Proposer<'_, C> {
     /// - the get is for the change feed, which has logged a write with a higher ballot than the record's.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
-        let register = Register::of(&record)?;
+        let register = Register::to_read(&record)?;
         if request.operation.knows_vote_above(record.stamp())
             || register.has_ended_outbox(request.target.bucket.history_number)
         {

@@ -19,7 +19,7 @@ pub(in crate::coordination) fn got_of(
 ) -> Option<Got> {
     let record = Record::decode(record).ok()?;
     let (values, context, version) = if bucket.is_linearizable() {
-        let outcome = Register::of(&record)?.read(now)?;
+        let outcome = Register::to_read(&record)?.read(now)?;
         let context = Context { stamp: Stamp(outcome.version), ..Context::default() };
         (Vec::from_iter(outcome.value), context, Some(outcome.version))
     } else {
