@@ -11,7 +11,7 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::coordination::listing::{IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME, LIST_PAGE_TIME, RANGE_BYTES_MAX};
 use cartwheel::message::client::{
@@ -74,7 +74,7 @@ impl Listings {
         router.route_within(move |list: ListItems, wait| {
             let own = own.clone();
             async move {
-                let listed = own.items(list, wait).await;
+                let listed = own.items(list, KeyHash(u64::MAX), wait).await;
                 own.outcomes.lock().count(&listed);
                 listed
             }
@@ -97,9 +97,15 @@ impl Listings {
         Ok(listed)
     }
 
-    async fn items(&self, list: ListItems, wait: Duration) -> Result<ListedItems, RequestError> {
+    /// A page of a listing that ends with the keys of `last_hash`.
+    pub(super) async fn items(
+        &self,
+        list: ListItems,
+        last_hash: KeyHash,
+        wait: Duration,
+    ) -> Result<ListedItems, RequestError> {
         let ListItems { bucket, cursor, limit } = list;
-        let mut listing = self.begin(List { bucket, cursor, limit }, wait).await?.of_values();
+        let mut listing = self.begin(List { bucket, cursor, limit }, wait).await?.of_values(last_hash);
         let page = self.walk(&mut listing, wait).await?;
         let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
         Ok(page.into_items(listing.bucket(), now, &self.secret))
@@ -239,7 +245,7 @@ impl Listings {
         owner_scan.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.
         let mut listed = owner_scan.answer(self.ring.read().layout().view(), all, now);
-        listed.sums = std::mem::take(&mut start.sums);
+        (listed.sums, listed.clock) = (std::mem::take(&mut start.sums), start.clock.take());
         let has_sums_to_check = owner_scan.list().is_to_first() && !listed.sums.is_empty();
         if is_empty || !owner_scan.list().wants_values() && !has_sums_to_check {
             return Ok(listed);

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cartwheel::coordination::query::{Found, PrefixScan, QueryPage, QueryRound};
 use cartwheel::gossip::failure::LATE_AFTER;
-use cartwheel::message::client::{Queried, Query, RequestError, Scan, Scanned};
+use cartwheel::key::KeyHash;
+use cartwheel::message::client::{ListItems, ListedItems, Queried, Query, RequestError, Scan, Scanned};
 use cartwheel::node::NodeId;
 use cartwheel::replica::OwnerQuery;
 use cartwheel::replica::query_messages::{ReplicaQueried, ReplicaQuery, TombstonesConfirm};
@@ -78,6 +79,17 @@ impl Queries {
         let queried = self.page(query, source, envelope).await;
         self.lists.outcomes.lock().count(&queried);
         queried
+    }
+
+    pub(crate) async fn items(
+        &self,
+        list: ListItems,
+        last_hash: KeyHash,
+        wait: Duration,
+    ) -> Result<ListedItems, RequestError> {
+        let listed = self.lists.items(list, last_hash, wait).await;
+        self.lists.outcomes.lock().count(&listed);
+        listed
     }
 
     /// A page of a scan, by a query if the bucket has no ordered keys.

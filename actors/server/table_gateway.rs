@@ -3,14 +3,18 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cartwheel::admission::usage::Holder;
 use cartwheel::background::{JobProgress, Paused};
 use cartwheel::bucket::Bucket;
+use cartwheel::coordination::listing::{cursor_after, cursor_at, position_of};
+use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
-use cartwheel::message::Message;
-use cartwheel::message::client::{JobKind, Queried, Query, RequestError, Transact};
+use cartwheel::message::client::{JobKind, ListItems, ListedItems, Queried, Query, RequestError, Scan, Transact};
+use cartwheel::message::{Kind, Message};
 use cartwheel::ring::Ring;
 use cartwheel::ring::layout::{Authority, Principal};
+use cartwheel::store::{SliceId, StoredKey};
 
 use super::Gateway;
 use crate::auth::Caller;
@@ -43,14 +47,60 @@ impl Gateway {
 
     /// A page of a query, as [`Self::ask`] returns it, but without encoding the items. The caller has checked the role.
     pub async fn query(&self, caller: &Caller, query: Query, source: QuerySource) -> Result<Queried, RequestError> {
-        let (services, bucket) = (&self.services, query.bucket.clone());
-        services.limit_listings(Query::KIND, Some(&bucket))?;
+        let bucket = query.bucket.clone();
+        let read = async |envelope: &Envelope| self.services.queries.query(query, source, envelope).await;
+        self.page(caller, Query::KIND, &bucket, read).await
+    }
+
+    /// Like [`Self::query`], for a page of a listing that ends with the keys of `last_hash`.
+    pub async fn list_items(
+        &self,
+        caller: &Caller,
+        list: ListItems,
+        last_hash: KeyHash,
+    ) -> Result<ListedItems, RequestError> {
+        let bucket = list.bucket.clone();
+        let read = async |envelope: &Envelope| self.services.queries.items(list, last_hash, envelope.wait).await;
+        self.page(caller, Scan::KIND, &bucket, read).await
+    }
+
+    /// The cursor of a listing that begins after a key, or else with the keys of `first_hash`.
+    pub fn listing_cursor(&self, bucket: &Bucket, after: Option<&[u8]>, first_hash: KeyHash) -> Bytes {
+        let bits = self.ring().layout().partition_bits();
+        let cursor = match after {
+            Some(key) => {
+                let hash = KeyHash::of(bucket.id, key);
+                let slice = SliceId { partition: hash.partition(bits), keyspace: bucket.keyspace() };
+                cursor_after(&StoredKey::new(slice, hash, bucket.id, key))
+            }
+            None => cursor_at(bucket, first_hash, bits),
+        };
+        self.services.secret.seal_cursor(&cursor)
+    }
+
+    /// The key after which a listing's cursor lies, unless it lies at the start of a partition or after another bucket's key.
+    pub fn key_before(&self, bucket: &Bucket, cursor: &Bytes) -> Option<Bytes> {
+        let position = position_of(&self.services.secret.open_cursor(cursor).ok()?).ok()?;
+        let stored = StoredKey::parse(position).ok()?;
+        (stored.bucket() == bucket.id && stored.key_len() > 0).then(|| stored.key())
+    }
+
+    /// Reads a page within the bucket's rate limit, the caller's memory and the default timeout.
+    async fn page<T>(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        bucket: &str,
+        read: impl AsyncFnOnce(&Envelope) -> Result<T, RequestError>,
+    ) -> Result<T, RequestError> {
+        let services = &self.services;
+        services.limit_listings(kind, Some(bucket))?;
         let envelope = Envelope { trace: caller.trace.clone(), ..services.envelope(0) };
         let _page = caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?;
         let began = services.shards.clock.now();
-        let queried = tokio::time::timeout(envelope.wait, services.queries.query(query, source, &envelope)).await;
-        services.count_time(caller, Query::KIND, Some(&bucket), services.shards.clock.now().since(began));
-        queried.unwrap_or_else(|_| Err(RequestError::no_reply_within(envelope.wait)))
+        let page = tokio::time::timeout(envelope.wait, read(&envelope)).await;
+        services.count_time(caller, kind, Some(bucket), services.shards.clock.now().since(began));
+        page.unwrap_or_else(|_| Err(RequestError::no_reply_within(envelope.wait)))
     }
 
     /// The user who has an access key, and the secrets that the key may have: two while the cluster secret changes.

@@ -22,8 +22,8 @@ use crate::session::{self, Session};
 /// How long a read waits for the removal of the stale entries that it has met.
 const REMOVAL_TIME: Duration = Duration::from_millis(100);
 
-/// The time after which a query that has met only deleted items, or too few others, returns its progress.
-const PROGRESS_AFTER: Duration = Duration::from_secs(5);
+/// The time after which a read that has met only deleted items, or too few others, returns its progress.
+pub const PROGRESS_AFTER: Duration = Duration::from_secs(5);
 
 pub struct Reader<'a, F> {
     /// The caller's role and the table's rate limit were checked before.

@@ -6,8 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::coordination::retries::{Attempt, AttemptKind};
+use cartwheel::key::KeyHash;
 use cartwheel::message::Message;
-use cartwheel::message::client::{ClientReply, Get, Got, Operation, Put, QuorumOptions, RequestError, Scan, Scanned};
+use cartwheel::message::client::{
+    ClientReply, Get, Got, ListItems, ListedItems, Operation, Put, QuorumOptions, RequestError, Scan, Scanned,
+};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::{Reservation, retry, retry_all};
 use cartwheel_actors::{Caller, Gateway};
@@ -69,13 +72,26 @@ impl<'a> Session<'a> {
     pub async fn scan(&self, scan: &Scan) -> Result<Scanned, RequestError> {
         read(async || {
             let page = self.gateway.ask(&self.caller, scan, DEFAULT_TIMEOUT).await?;
-            if page.incomplete.is_empty() {
-                return Ok(page);
-            }
-            let cause = format!("{} partitions have no quorum for a scan", page.incomplete.len());
-            Err(RequestError::NotServing { node: self.gateway.node(), cause })
+            self.check_complete(&page.incomplete).map(|()| page)
         })
         .await
+    }
+
+    /// The same for a page of a listing with values.
+    pub async fn list_items(&self, list: &ListItems, last_hash: KeyHash) -> Result<ListedItems, RequestError> {
+        read(async || {
+            let page = self.gateway.list_items(&self.caller, list.clone(), last_hash).await?;
+            self.check_complete(&page.incomplete).map(|()| page)
+        })
+        .await
+    }
+
+    fn check_complete(&self, incomplete: &[u16]) -> Result<(), RequestError> {
+        if incomplete.is_empty() {
+            return Ok(());
+        }
+        let cause = format!("{} partitions have no quorum for a scan", incomplete.len());
+        Err(RequestError::NotServing { node: self.gateway.node(), cause })
     }
 
     pub async fn get_each(&self, keys: Vec<(&str, Bytes)>) -> Vec<Result<Got, RequestError>> {

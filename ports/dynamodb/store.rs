@@ -5,18 +5,19 @@ use std::time::Duration;
 use cartwheel::key::BucketId;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketKey, Get, GetSnapshot, Got, Put, RequestError};
-use cartwheel::table::TableSchema;
+use cartwheel::table::{Index, TableSchema};
 use cartwheel_dynamodb_api::{
     Access, Changes, ClientToken, ClosedLog, Error, Position, Read, Store, StoredItem, Table, TableSize, Tags,
     Transacted, Wants,
 };
-use cartwheel_items::{Item, ItemWrite, WriteOutcome};
+use cartwheel_items::{Item, ItemWrite, Value, WriteOutcome};
 use tokio::time::timeout;
 
 use crate::errors::{not_found, translated};
 use crate::history;
 use crate::invocation::Invocation;
 use crate::reads::Reader;
+use crate::scans;
 use crate::session::{self, DEFAULT_TIMEOUT, Session};
 use crate::tables::{self, table_of};
 use crate::writes::{self, key_of};
@@ -138,6 +139,10 @@ impl Store for ClusterStore<'_> {
         let snapshot =
             self.session.ask(&GetSnapshot { keys: keys.collect(), update: None }).await.map_err(translated)?;
         Ok(snapshot.items.into_iter().map(stored).collect())
+    }
+
+    fn segment_hash(&self, table: &Table, index: Option<&Index>, partition: &Value) -> u32 {
+        scans::segment_hash_in(&self.session.gateway.ring(), BucketId(table.id), index, partition)
     }
 
     async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error> {

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::key::BucketId;
 use crate::message::client::RequestError;
+use crate::message::hello::VERSION_OF_2_0;
 use crate::message::hello::{CLUSTER_VERSIONS, VersionRange};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -72,6 +74,21 @@ impl Ring {
             let cause = format!("version {newest} needs all nodes up and upgraded, but {}", obstacles.join(", "));
             return Err(RequestError::LayoutRefused { cause });
         }
-        Ok(Some(self.layout().state().epoch.revised(|metadata| metadata.version = newest)))
+        let mut tables = Vec::new();
+        for bucket in self.buckets() {
+            if bucket.table.is_some() && !self.scans_in_stored_order(bucket.id) && newest >= VERSION_OF_2_0 {
+                tables.push(bucket.id);
+            }
+        }
+        Ok(Some(self.layout().state().epoch.revised(|metadata| {
+            metadata.version = newest;
+            metadata.tables_scanned_by_key.extend(tables);
+        })))
+    }
+
+    /// Whether the Scans of a table are listings with values. The order of a table never changes.
+    pub fn scans_in_stored_order(&self, table: BucketId) -> bool {
+        self.active_version() >= VERSION_OF_2_0
+            && !self.layout().state().epoch.metadata.tables_scanned_by_key.contains(&table)
     }
 }

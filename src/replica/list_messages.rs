@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::anti_entropy::gc::SliceClock;
 use crate::anti_entropy::merkle::LeafSum;
 use crate::consensus::register::Stage;
 use crate::key::BucketId;
@@ -60,12 +61,16 @@ pub struct ReplicaListed {
     /// If values are wanted, the [state](super::query_messages::QueryEntry::state) of each key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub states: Vec<Option<u64>>,
-    /// If values are wanted of the first owner, the record of each key. Empty for a tombstone or a very large record.
+    /// If values are wanted of the first owner, the record of each key; of the others, only the tombstones of registers.
+    /// Any other record is empty, as is a very large one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub records: Vec<Bytes>,
     /// The sums of the first owner; or those of them that a confirming owner has too, and whose keys it leaves out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub sums: LeafSums,
+    /// If the values of registers are wanted, the slice clock before the read.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub clock: Option<SliceClock>,
 }
 
 /// Reads the keys of a bucket in several partitions, in order.

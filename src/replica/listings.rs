@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::list_messages::{LeafSums, ListRole, ReplicaList, ReplicaListed};
 use super::machine::Replica;
 use super::queries::ReadScope;
+use crate::anti_entropy::gc::SliceClock;
 use crate::anti_entropy::merkle::{LEAVES, LeafSum, TreeNode, leaf_of};
 use crate::consensus::register::RecoveryState;
 use crate::failpoints::{self, PlantedBug};
@@ -29,6 +30,7 @@ pub struct ListStart {
     pub buckets: Vec<u32>,
     /// For the reply.
     pub sums: LeafSums,
+    pub clock: Option<SliceClock>,
     /// The replica's origin, if its records count for reads.
     origin: Option<Origin>,
 }
@@ -36,16 +38,17 @@ pub struct ListStart {
 impl ListStart {
     /// For a replica that is starting: all leaves are read, and no record counts.
     pub fn unknown() -> Self {
-        Self { buckets: vec![u32::MAX; LEAVES.into()], sums: Vec::new(), origin: None }
+        Self { buckets: vec![u32::MAX; LEAVES.into()], sums: Vec::new(), clock: None, origin: None }
     }
 }
 
 impl<A: Clone> Replica<A> {
     pub fn begin_listing(&self, (ring, node): (&Ring, NodeId), slice: SliceId, list: &ReplicaList) -> ListStart {
         let origin = self.counts_for_reads((ring, node), slice, list).then(|| self.origin());
-        let mut start = ListStart { buckets: self.buckets(slice), sums: Vec::new(), origin };
+        let mut start = ListStart { buckets: self.buckets(slice), sums: Vec::new(), clock: None, origin };
         // Equal sums prove equal registers, but not that they are votes (CONSENSUS.md, "Reads", rule 3).
         let needs_votes = list.wants_values() && ring.bucket_of(list.bucket).is_none_or(|own| own.is_linearizable());
+        start.clock = needs_votes.then(|| self.clock(slice));
         if needs_votes || self.failure().is_some() {
             return start;
         }
@@ -91,20 +94,22 @@ impl<A: Clone> Replica<A> {
         for ((key, is_live), record) in listed.keys.iter().zip(&mut listed.records) {
             let mut state = None;
             if counts
-                && *is_live
+                && (*is_live || is_linearizable)
                 && Record::check(record).is_ok()
                 && let Ok(key) = StoredKey::parse(key.clone())
             {
                 state = self.state_for_reads(&key, record, is_linearizable);
             }
-            if state.is_none() || record.len() > RECORD_LEN_MAX {
+            let is_wanted = if *is_live { state.is_some() && list.is_to_first() } else { is_linearizable };
+            if !is_wanted || record.len() > RECORD_LEN_MAX {
                 *record = Bytes::new();
             }
             listed.states.push(state);
         }
-        if !list.is_to_first() {
+        if listed.records.iter().all(Bytes::is_empty) {
             listed.records.clear();
-        } else if !listed.sums.is_empty() {
+        }
+        if list.is_to_first() && !listed.sums.is_empty() {
             // The read may have seen a later delete, and an owner with the earlier sum would not show its value.
             let sum_of = self.committed_sums(slice, ring.layout().partition_bits());
             listed.sums.retain(|(leaf, sum)| sum_of(*leaf) == Some(*sum));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_items::{
     Invalid, Item, Json, Outline, Selector, SortCondition, Value, check_index_keys, check_primary_key, decode_item,
-    echo, is_key_attribute, is_projected, item_size, segment_hash, segment_range,
+    echo, is_key_attribute, is_projected, item_size, segment_range,
 };
 use cartwheel_wire::table::{Index, IndexProjection, KeySchema};
 
@@ -48,7 +48,10 @@ pub async fn scan(store: &impl Store, json: Json<'_>) -> Result<Vec<u8>, Error> 
             .or_else(|invalid| source.check_start_key().map_err(|_| invalid))?;
         source.check_start_key()?;
         let hashes = segment_range(segment, segments);
-        if after.get(&source.key.partition.name).is_some_and(|key| !hashes.contains(&segment_hash(key))) {
+        if after
+            .get(&source.key.partition.name)
+            .is_some_and(|key| !hashes.contains(&store.segment_hash(&table, source.index, key)))
+        {
             return Err(Error::invalid(format!(
                 "{INVALID_START}: Invalid ExclusiveStartKey. Please use ExclusiveStartKey with correct Segment. \
                  TotalSegments: {segments} Segment: {segment}"

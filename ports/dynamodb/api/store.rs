@@ -177,11 +177,16 @@ pub trait Store {
     /// Reads items as they all were at one instant.
     async fn get_snapshot(&self, keys: &[(&Table, &Item)]) -> Result<Vec<StoredItem>, Error>;
 
+    /// The number by which a Scan of a table or an index orders and divides its partition keys.
+    fn segment_hash(&self, _table: &Table, _index: Option<&Index>, partition: &Value) -> u32 {
+        cartwheel_items::segment_hash(partition)
+    }
+
     /// Passes the encoded items of a range to `take` in order, until it wants no more or the range ends. `take` must want no more
     /// after the read's limit, or after [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES). The items of a global index may lack
     /// the attributes that the index doesn't project.
     ///
-    /// A query may also end behind very many deleted items, and a scan of a local index behind very many items that the
+    /// A read may also end behind very many deleted items, and a scan of a local index behind very many items that the
     /// index lacks. The read then returns the key attributes after which the next read begins.
     async fn read(&self, read: Read<'_>, take: impl FnMut(&[u8]) -> Wants) -> Result<Option<Item>, Error>;
 

@@ -10,7 +10,7 @@ use crate::value::{Item, MAX_ITEM_BYTES, Value, item_size};
 
 const MAX_PARTITION_KEY_BYTES: usize = 2048;
 const MAX_SORT_KEY_BYTES: usize = 1024;
-const SEGMENT_HASH_BITS: u32 = 20;
+pub const SEGMENT_HASH_BITS: u32 = 20;
 
 pub const KEY_MISMATCH: &str = "The provided key element does not match the schema";
 

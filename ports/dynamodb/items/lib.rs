@@ -35,8 +35,8 @@ pub use encoding::{Wording, decode_item, encode_item, read_item, read_value, wri
 pub use invalid::{Fault, Invalid, echo};
 pub use json::{Document, Json, MAX_PARSED_BYTES};
 pub use key::{
-    KEY_MISMATCH, check_index_keys, check_item, check_key, check_primary_key, check_size, has_key, is_key_attribute,
-    is_projected, key_type_name, segment_hash, segment_range,
+    KEY_MISMATCH, SEGMENT_HASH_BITS, check_index_keys, check_item, check_key, check_primary_key, check_size, has_key,
+    is_key_attribute, is_projected, key_type_name, segment_hash, segment_range,
 };
 pub use key_condition::{KeyConditions, SortCondition};
 pub use members::Members;

@@ -29,8 +29,7 @@ pub(super) struct Cursor {
     pub(super) after: Bytes,
 }
 
-/// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix. Only
-/// test checkers use the position; for all other callers a cursor is opaque.
+/// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix.
 pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
     let Cursor { partition, after, .. } = Cursor::decode(cursor)?;
     let start = Bytes::copy_from_slice(&partition.to_be_bytes());
@@ -46,6 +45,11 @@ pub fn cursor_at(bucket: &Bucket, hash: KeyHash, partition_bits: u8) -> Bytes {
         after: StoredKey::new(slice, hash, BucketId(0), &[]).as_bytes().clone(),
     }
     .encode()
+}
+
+/// The cursor after a key.
+pub fn cursor_after(key: &StoredKey) -> Bytes {
+    Cursor { bucket: key.bucket(), partition: key.slice().partition.0, after: key.as_bytes().clone() }.encode()
 }
 
 /// The least hash after a cursor; `None` at the end. Of two keys with one hash at the end of a page, the second is missed.

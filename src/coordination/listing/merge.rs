@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::anti_entropy::gc::SliceClock;
 use crate::anti_entropy::merkle::leaf_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::node::NodeId;
 use crate::replica::list_messages::ReplicaListed;
 use crate::store::StoredKey;
+use crate::version::Record;
 
 /// What the replies say of a key that has a live value on some owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
     /// All owners have this record, and it counts for reads.
     Agreed(Bytes),
-    /// Another owner has a tombstone.
+    /// An owner has a tombstone that another lacks.
     Disputed,
     Live,
 }
@@ -25,6 +27,8 @@ pub(super) struct Merge<'a> {
     /// Each reply, whether it leaves out the leaves of its sums, and the place of its next key.
     replies: Vec<(&'a ReplicaListed, bool, usize)>,
     partition_bits: u8,
+    /// Whether the replies have the values of registers. A replica that is starting sends no clock.
+    needs_votes: bool,
     /// Empty for the end of the range.
     pub(super) through: Bytes,
 }
@@ -43,25 +47,40 @@ impl<'a> Merge<'a> {
             through: through.cloned().unwrap_or_default(),
             replies: replies.values().map(|reply| (&reply.listed, reply.confirms, 0)).collect(),
             partition_bits,
+            needs_votes: replies.values().any(|reply| reply.listed.clock.is_some()),
         }
     }
 
-    /// Takes a key from all replies; `None` if it is live in none.
+    /// Takes a key from all replies; `None` if it has no value.
     fn take(&mut self, key: &Bytes, leaf: u16) -> Option<Finding> {
         let (mut is_live, mut is_dead, mut agree) = (false, false, true);
         let (mut state, mut record) = (None, None);
+        // Whether the owners that have the key have one vote for it, and the clocks of the others.
+        let (mut have_one_vote, mut clocks) = (true, Vec::new());
         for (reply, confirms, next) in &mut self.replies {
             let Some((_, has_value)) = reply.keys.get(*next).filter(|(own, _)| own == key) else {
                 agree &= *confirms && reply.sums.binary_search_by_key(&leaf, |(leaf, _)| *leaf).is_ok();
+                clocks.extend(self.needs_votes.then_some(&reply.clock));
                 continue;
             };
             let own = reply.states.get(*next).copied().flatten();
             (is_live, is_dead) = (is_live || *has_value, is_dead || !has_value);
-            agree &= own.is_some() && own == *state.get_or_insert(own);
+            let is_same = own.is_some() && own == *state.get_or_insert(own);
+            agree &= is_same;
+            have_one_vote &= is_same || !self.needs_votes;
             record = record.or(reply.records.get(*next).filter(|record| !record.is_empty()));
             *next += 1;
         }
-        is_live.then(|| match record {
+        if !is_live {
+            // The delete of a register may never be chosen. An owner that has purged the tombstone has known it.
+            let tombstone = record.filter(|_| !clocks.is_empty()).and_then(|record| Record::decode(record).ok());
+            let has_purged = |clock: &&Option<SliceClock>| match (&tombstone, clock) {
+                (Some(tombstone), Some(clock)) => tombstone.is_purgeable(|dot| clock.covers(dot)),
+                _ => false,
+            };
+            return (!have_one_vote || !clocks.iter().all(has_purged)).then_some(Finding::Disputed);
+        }
+        Some(match record {
             Some(record) if agree || failpoints::is_planted(PlantedBug::ListValuesOfOneOwner) => {
                 Finding::Agreed(record.clone())
             }
@@ -125,5 +144,19 @@ mod tests {
             Finding::Live => 'l',
         });
         assert_eq!(String::from_iter(findings), "aalllddll");
+    }
+
+    #[test]
+    fn the_tombstone_of_a_register_needs_a_get_unless_all_owners_have_voted_for_it() {
+        let of_registers = |leaves: &str, confirms| {
+            let mut reply = reply(leaves, confirms);
+            reply.listed.keys.iter_mut().for_each(|(_, is_live)| *is_live = false);
+            reply.listed.clock = Some(SliceClock::default());
+            reply
+        };
+        let replies =
+            BTreeMap::from([(NodeId(1), of_registers("1111", false)), (NodeId(2), of_registers("12?.", true))]);
+        let leaves = Vec::from_iter(Merge::of(&replies, 0).map(|(key, finding)| (key.hash().0 >> 54, finding)));
+        assert_eq!(leaves, [1, 2, 3].map(|leaf| (leaf, Finding::Disputed)));
     }
 }

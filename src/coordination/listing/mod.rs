@@ -29,5 +29,5 @@ pub(crate) use quorum::ListingQuorum;
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
 
-pub use cursor::{cursor_at, hash_after};
+pub use cursor::{cursor_after, cursor_at, hash_after};
 pub use leaves::runs_of;

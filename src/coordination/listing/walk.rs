@@ -15,14 +15,14 @@ use crate::bucket::Bucket;
 use crate::consensus::register::{Stage, Voters};
 use crate::failpoints::{self, PlantedBug};
 use crate::gossip::failure::Ranking;
-use crate::key::PartitionId;
+use crate::key::{KeyHash, PartitionId};
 use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
 use crate::message::client::{List, RequestError};
 use crate::message::hello::VERSION_OF_2_0;
 use crate::node::NodeId;
 use crate::replica::list_messages::{ListContent, ListRole, ListTerms, ReplicaList, ReplicaListed};
 use crate::ring::Ring;
-use crate::store::SliceId;
+use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
 
 /// One page of a listing.
@@ -35,6 +35,8 @@ pub struct Listing {
     limit: usize,
     content: ListContent,
     cursor: Cursor,
+    /// The greatest hash of a listed key.
+    last_hash: KeyHash,
     /// The reads of the range at the cursor, and of the next partitions.
     reads: VecDeque<RangeQuorum>,
     /// The requests that [`Self::step`] has yet to return.
@@ -45,6 +47,8 @@ pub struct Listing {
     slow: BTreeSet<NodeId>,
     /// The number of partitions that this page has read whole with one request, and the number of their keys.
     sample: (usize, usize),
+    /// The ranges that have left the page short although their partition goes on, as tombstones do.
+    short_ranges: u32,
     began: Moment,
     /// The time after which this page starts to read no further key range.
     page_end: Moment,
@@ -100,8 +104,10 @@ impl Listing {
             round_trips_ms: BTreeMap::new(),
             content: ListContent::Keys,
             cursor,
+            last_hash: KeyHash(u64::MAX),
             slow: BTreeSet::new(),
             sample: (0, 0),
+            short_ranges: 0,
             began: now,
             page_end: now.after(LIST_PAGE_TIME.min(wait / 2)),
             // Time out before the client does, so that the error can say how many owners replied.
@@ -112,10 +118,10 @@ impl Listing {
         })
     }
 
-    /// Makes this a page with values. Needs cluster version 4.
+    /// Makes this a page with values, of a listing that ends with the keys of `last_hash`. Needs cluster version 4.
     #[must_use]
-    pub fn of_values(self) -> Self {
-        Self { content: ListContent::Values, ..self }
+    pub fn of_values(self, last_hash: KeyHash) -> Self {
+        Self { content: ListContent::Values, last_hash, ..self }
     }
 
     pub fn bucket(&self) -> &Arc<Bucket> {
@@ -218,15 +224,24 @@ impl Listing {
     }
 
     fn last_partition(&self) -> u16 {
-        (self.ring.layout().partitions() - 1) as u16
+        self.last_hash.partition(self.ring.layout().partition_bits()).0
     }
 
     fn read_of(&self, partition: u16, after: Bytes) -> RangeQuorum {
         let layout = self.ring.layout();
         let quorum = ListingQuorum::new(layout, &self.bucket, PartitionId(partition), self.node);
+        let mut until = Bytes::new();
+        if let Some(next) = self.last_hash.0.checked_add(1).map(KeyHash)
+            && next.partition(layout.partition_bits()).0 == partition
+        {
+            until = StoredKey::first_of(
+                SliceId { partition: PartitionId(partition), keyspace: self.bucket.keyspace() },
+                next,
+            );
+        }
         let terms = (self.ring.active_version() >= VERSION_OF_2_0).then(|| ListTerms {
             stage: Stage::of(layout.view()),
-            until: Bytes::new(),
+            until,
             content: self.content,
             role: ListRole::First,
         });
@@ -241,7 +256,8 @@ impl Listing {
         }
         // The page may be full before it gets to a deferred range.
         let resumes = !self.reads[0].deferred.is_empty();
-        let (bucket, limit) = (self.bucket.id, u32::try_from(self.wanted()).unwrap_or(LIST_LIMIT_MAX));
+        let limit = self.wanted() << (2 * self.short_ranges).min(10);
+        let (bucket, limit) = (self.bucket.id, limit.min(LIST_LIMIT_MAX as usize) as u32);
         for read in &mut self.reads {
             if resumes {
                 read.unasked.splice(0..0, read.deferred.drain(..));
@@ -289,6 +305,7 @@ impl Listing {
             incomplete.push(partition.saturating_add(behind));
         }
         let (keys, through) = self.add_keys(&read);
+        self.short_ranges += u32::from(!through.is_empty());
         if !few && read.after.is_empty() && through.is_empty() {
             self.sample = (self.sample.0 + 1, self.sample.1 + keys);
         }

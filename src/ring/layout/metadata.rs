@@ -51,6 +51,10 @@ pub struct Metadata {
     /// When each deleted user was deleted, in milliseconds since 1970, until the name has a user again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
     pub deleted_users: BTreeMap<String, u64>,
+    /// The tables from before the activation of version 4. Their Scans keep the order of the keys, since a client may
+    /// resume one at any time.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
+    pub tables_scanned_by_key: BTreeSet<BucketId>,
 }
 
 /// What the cursors of a change feed must match.
@@ -67,6 +71,7 @@ impl Metadata {
     pub(crate) fn note_deleted(&mut self, bucket: BucketId) {
         self.deleted.drain(..(self.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
         self.deleted.push(bucket);
+        self.tables_scanned_by_key.remove(&bucket);
     }
 
     pub fn feed(&self, bucket: BucketId) -> FeedState {
@@ -94,6 +99,7 @@ impl Default for Metadata {
             erase_before_ms: None,
             lost_slices: BTreeSet::new(),
             deleted_users: BTreeMap::new(),
+            tables_scanned_by_key: BTreeSet::new(),
         }
     }
 }

@@ -282,6 +282,7 @@ pub fn epoch() -> Epoch {
         metadata: Metadata {
             lost_slices: Default::default(),
             deleted_users: Default::default(),
+            tables_scanned_by_key: Default::default(),
             former_databases: [2].into(),
             erase_before_ms: None,
             feeds: vec![(

@@ -166,6 +166,7 @@ fn listings() -> Vec<Example> {
                 states: vec![Some(7)],
                 records: vec![Bytes::from_static(b"an encoded record")],
                 sums,
+                clock: None,
             },
         ),
     ]
@@ -186,6 +187,7 @@ fn scans() -> Vec<Example> {
         names: vec![(Bytes::from_static(b"photos/index"), false), (Bytes::from_static(b"photos/2021/"), true)],
         rest: Some(Bytes::from_static(b"photos/2021")),
         lacking: vec![255],
+        witnesses: Vec::new(),
     };
     vec![request("backwards, by prefix", scan), reply::<ReplicaScan>("two names, and more", scanned)]
 }

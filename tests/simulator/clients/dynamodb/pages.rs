@@ -150,8 +150,9 @@ impl<'a> PagedRead<'a> {
     fn add_page(&self, page: &Value, span: Span, items: &mut Vec<Value>) -> Result<(), &'static str> {
         let new = elements(&page["Items"]);
         let is_short = new.len() < self.limit && page.get("LastEvaluatedKey").is_some();
-        // A query returns its progress after five seconds (DYNAMODB.md).
-        let may_be_progress = self.partition.is_some() && span.ended >= span.asked + Duration::from_secs(5);
+        // A read returns its progress after five seconds (DYNAMODB.md), except the Scan of a global index.
+        let may_be_progress =
+            (self.partition.is_some() || !self.is_global()) && span.ended >= span.asked + Duration::from_secs(5);
         if new.len() > self.limit || is_short && !may_be_progress {
             return Err("is neither full nor the last page");
         }
