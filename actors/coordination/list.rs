@@ -37,6 +37,9 @@ use crate::shard::ShardDispatcher;
 const DISPUTED_AT_ONCE: usize = 64;
 const DISPUTED_BYTES: usize = 16 << 20;
 
+/// The most scans at a time below the common prefixes that some owner lacks.
+const PREFIXES_AT_ONCE: usize = 4;
+
 #[derive(Clone)]
 pub struct Listings {
     pub node: NodeId,
@@ -305,6 +308,38 @@ impl Listings {
 
     pub(super) async fn scan_page(&self, scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
         let began = self.clock.now();
+        let (mut scanned, prefixes) = self.scan_keys(scan.clone(), wait).await?;
+        let deadline = began.after(wait - wait / 10).min(self.clock.now().after(2 * LIST_PAGE_TIME));
+        let checks = prefixes.into_iter().map(|prefix| {
+            let scan = Scan { prefix: prefix.clone(), delimiter: Bytes::new(), cursor: Bytes::new(), ..scan.clone() };
+            async move { (prefix, self.is_empty(scan, deadline).await) }
+        });
+        let mut checks = futures::stream::iter(checks).buffer_unordered(PREFIXES_AT_ONCE);
+        while let Some((prefix, is_empty)) = checks.next().await {
+            scanned.prefixes.retain(|own| !is_empty || *own != prefix);
+        }
+        Ok(scanned)
+    }
+
+    /// Whether a range is known to have no key before the deadline.
+    async fn is_empty(&self, mut scan: Scan, deadline: Moment) -> bool {
+        scan.limit = 1;
+        while self.clock.now() < deadline
+            && let Ok((page, _)) = self.scan_keys(scan.clone(), deadline.since(self.clock.now())).await
+            && page.keys.is_empty()
+            && page.incomplete.is_empty()
+        {
+            if page.next.is_empty() {
+                return true;
+            }
+            (scan.cursor, scan.limit) = (page.next, LIST_LIMIT_MAX.min(8 * scan.limit));
+        }
+        false
+    }
+
+    /// A page without deleted keys, and those of its common prefixes whose keys may all be deleted.
+    async fn scan_keys(&self, scan: Scan, wait: Duration) -> Result<(Scanned, Vec<Bytes>), RequestError> {
+        let began = self.clock.now();
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, self.node, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let request = page.request.clone();
@@ -332,10 +367,9 @@ impl Listings {
             return Err(RequestError::overloaded());
         }
         drop(replies);
-        let mut scanned = page.finish();
-        let disputed = Vec::from_iter(scanned.keys.iter().filter(|key| page.is_disputed(key)).cloned());
-        self.drop_deleted(page.bucket(), &mut scanned.keys, &disputed, (began, wait)).await;
-        Ok(scanned)
+        let (mut scanned, disputed) = page.finish();
+        self.drop_deleted(page.bucket(), &mut scanned.keys, &disputed.keys, (began, wait)).await;
+        Ok((scanned, disputed.prefixes))
     }
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {

@@ -19,6 +19,7 @@ pub struct IndexWalk {
     /// The range that is left.
     scan: ReplicaScan,
     names: Vec<(Bytes, bool)>,
+    witnesses: Vec<Bytes>,
     bytes: usize,
     reads: usize,
     is_done: bool,
@@ -27,7 +28,7 @@ pub struct IndexWalk {
 impl IndexWalk {
     pub fn new(mut scan: ReplicaScan) -> Self {
         scan.limit = scan.limit.clamp(1, LIST_LIMIT_MAX);
-        Self { scan, names: Vec::new(), bytes: 0, reads: 0, is_done: false }
+        Self { scan, names: Vec::new(), witnesses: Vec::new(), bytes: 0, reads: 0, is_done: false }
     }
 
     /// The next range to read; `None` once the reply is complete.
@@ -66,10 +67,11 @@ impl IndexWalk {
                 return Err(RequestError::TimeUnverified);
             }
             let is_listed = expiry > now && owns(partition);
-            let name = if is_listed { self.name_of(key) } else { (key, false) };
+            let name = if is_listed { self.name_of(key.clone()) } else { (key.clone(), false) };
             self.is_done = !self.scan.pass(&name);
             if is_listed {
-                self.bytes += name.0.len();
+                self.bytes += key.len();
+                self.witnesses.extend(name.1.then_some(key));
                 self.names.push(name);
             }
         }
@@ -89,7 +91,7 @@ impl IndexWalk {
 
     pub fn finish(self, view: View, lacking: Vec<u16>) -> ReplicaScanned {
         let rest = (!self.is_done).then(|| self.scan.bound());
-        ReplicaScanned { view, names: self.names, rest, lacking }
+        ReplicaScanned { view, names: self.names, rest, lacking, witnesses: self.witnesses }
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) use index_walk::after_prefix;
 pub use owner_scan::OwnerScan;
 pub use page::ListedPage;
 pub(crate) use quorum::ListingQuorum;
-pub use scan::ScanPage;
+pub use scan::{Disputed, ScanPage};
 pub use walk::{Listing, ListingStep, NotListed};
 
 pub use cursor::{cursor_after, cursor_at, hash_after};

@@ -2,7 +2,6 @@
 //!
 //! Keys are placed by hash, so every node has some keys of any range, and a page asks all nodes at once.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -23,6 +22,13 @@ use crate::store::SliceId;
 const CURSOR_HEAD_LEN: usize = 5;
 const FORWARD: u8 = b's';
 const REVERSE: u8 = b'r';
+
+/// The names of a page that an owner has replied without, and which may have been deleted.
+#[derive(Debug, Default)]
+pub struct Disputed {
+    pub keys: Vec<Bytes>,
+    pub prefixes: Vec<Bytes>,
+}
 
 #[derive(Debug)]
 pub struct ScanPage {
@@ -97,11 +103,11 @@ impl ScanPage {
         &self.bucket
     }
 
-    /// Whether an owner of a key has replied without the key, which a get may then find deleted.
-    pub fn is_disputed(&self, key: &Bytes) -> bool {
+    /// Whether an owner of a key has replied without this name, which is the key or its common prefix.
+    fn lacks(&self, key: &Bytes, name: &Bytes) -> bool {
         let slice = self.ring.target(&self.bucket, key).stored.slice();
         let placement = self.ring.layout().placement(slice.partition, slice.keyspace);
-        let order = |(name, _): &(Bytes, bool)| if self.request.reverse { key.cmp(name) } else { name.cmp(key) };
+        let order = |(own, _): &(Bytes, bool)| if self.request.reverse { name.cmp(own) } else { own.cmp(name) };
         self.replies.iter().any(|(node, reply)| {
             placement.readers().contains(node)
                 && !reply.lacking.contains(&slice.partition.0)
@@ -109,9 +115,25 @@ impl ScanPage {
         })
     }
 
+    /// Whether no key of a common prefix is known to be on all its owners that have replied.
+    fn is_disputed_prefix(&self, prefix: &Bytes) -> bool {
+        let mut is_disputed = false;
+        for (_, ReplicaScanned { witnesses, .. }) in &self.replies {
+            let is_before = |key: &Bytes| !key.starts_with(prefix) && (key < prefix) != self.request.reverse;
+            if let Some(key) = witnesses.get(witnesses.partition_point(is_before)).filter(|key| key.starts_with(prefix))
+            {
+                if !self.lacks(key, prefix) {
+                    return false;
+                }
+                is_disputed = true;
+            }
+        }
+        is_disputed
+    }
+
     /// Merges the replies into a page: the keys and common prefixes up to the bound that every reply has reached, and a
     /// cursor if more may follow.
-    pub fn finish(&mut self) -> Scanned {
+    pub fn finish(&mut self) -> (Scanned, Disputed) {
         let mut page = Scanned { incomplete: self.incomplete(), ..Scanned::default() };
         let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
         let rests = self.replies.iter().filter_map(|(_, reply)| reply.rest.clone());
@@ -122,25 +144,32 @@ impl ScanPage {
                 .as_ref()
                 .is_none_or(|reached| (name < reached) != reverse || *is_prefix && reached.starts_with(name))
         };
-        let names: BTreeSet<_> =
-            self.replies.iter().flat_map(|(_, reply)| reply.names.iter().cloned()).filter(is_reached).collect();
-        let mut names = Vec::from_iter(names);
-        if reverse {
-            names.reverse();
-        }
+        let mut all =
+            Vec::from_iter(self.replies.iter().flat_map(|(_, reply)| &reply.names).filter(|name| is_reached(name)));
+        // The stable sort merges the sorted replies.
+        all.sort_by(|one, other| if reverse { other.cmp(one) } else { one.cmp(other) });
+        let mut names = Vec::from_iter(all.chunk_by(|one, next| one == next).map(|same| (same[0], same.len())));
         let is_cut = names.len() > limit;
         names.truncate(limit);
-        let goes_on = names.last().is_none_or(|last| self.request.pass(last)) && (is_cut || reached.is_some());
+        let goes_on = names.last().is_none_or(|(last, _)| self.request.pass(last)) && (is_cut || reached.is_some());
         if let Some(reached) = reached.filter(|_| !is_cut) {
             self.request.narrow(reached);
         }
         if goes_on {
             page.next = [&cursor_head(&self.request)[..], &self.request.bound()].concat().into();
         }
-        for (name, is_prefix) in names {
-            if is_prefix { &mut page.prefixes } else { &mut page.keys }.push(name);
+        let mut disputed = Disputed::default();
+        for ((name, is_prefix), replies) in names {
+            let is_in_all = replies == self.replies.len();
+            if *is_prefix {
+                page.prefixes.push(name.clone());
+                disputed.prefixes.extend((!is_in_all && self.is_disputed_prefix(name)).then(|| name.clone()));
+            } else {
+                page.keys.push(name.clone());
+                disputed.keys.extend((!is_in_all && self.lacks(name, name)).then(|| name.clone()));
+            }
         }
-        page
+        (page, disputed)
     }
 }
 

@@ -70,7 +70,16 @@ async fn dave(cluster: Cluster) -> ClientResult {
         client.create_bucket(policy).await?;
         try_join_all((0..KEYS).map(|key| client.bucket(name).put(key.to_string(), "old").into_future())).await?;
     }
+    client.create_bucket(Bucket { name: "files".to_owned(), ordered: true, ..Bucket::default_bucket(3) }).await?;
+    let files = client.bucket("files");
+    for key in ["emptied/1", "emptied/2", "kept/1", "kept/2"] {
+        files.put(key, "old").await?;
+    }
     cluster.until(secs(9)).await;
+    for key in ["emptied/1", "emptied/2", "kept/1"] {
+        files.delete(key).context(files.get(key).await?.context).await?;
+    }
+    files.put("new/1", "new").await?;
     for name in names {
         let change = async |key: u64| {
             let (bucket, text) = (client.bucket(name), key.to_string());
@@ -84,6 +93,10 @@ async fn dave(cluster: Cluster) -> ClientResult {
     }
     cluster.until(secs(18)).await;
     let stale = cluster.client_of([3], 4).await;
+    let prefixes = stale.unrecorded().bucket("files").scan().delimiter("/").page().await?.prefixes;
+    if prefixes != ["kept/", "new/"] {
+        cluster.fail(format!("the listing of the files has {prefixes:?}"));
+    }
     for name in names {
         let (bucket, mut keys) = (stale.unrecorded().bucket(name), Vec::new());
         match name {
