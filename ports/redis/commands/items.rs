@@ -39,6 +39,9 @@ pub(crate) struct Items {
     /// The members of a sorted set in ascending order, from a command that has sorted them until the next change.
     #[serde(skip)]
     pub(crate) sorted: Option<Arc<[(Score, Bytes)]>>,
+    /// The passes over a sorted set that commands have made in place of a sort.
+    #[serde(skip)]
+    pub(crate) selections: usize,
 }
 
 /// Takes a MessagePack byte string from the start of `rest`.
@@ -128,6 +131,22 @@ impl Items {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Item> {
         (0..self.positions).filter_map(|position| self.at(position))
+    }
+
+    /// Passes each name and value to `visit`, in no order. Unlike [`Self::iter`], this counts no references.
+    pub(crate) fn visit<'a>(&'a self, mut visit: impl FnMut(&'a [u8], &'a [u8])) {
+        let mut edited = self.edits.keys().peekable();
+        for (position, start) in self.starts.iter().enumerate() {
+            let mut rest = &self.stored[*start as usize..];
+            if edited.next_if_eq(&&position).is_none()
+                && let Some(name) = take_bytes(&mut rest)
+            {
+                visit(name, if self.has_values { take_bytes(&mut rest).unwrap_or_default() } else { &[] });
+            }
+        }
+        for (name, value) in self.edits.values().flatten() {
+            visit(name, value);
+        }
     }
 
     fn find(&mut self, name: &Bytes) -> Option<(usize, Item)> {

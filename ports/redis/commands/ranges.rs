@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::arguments::{index_range, integer, is};
 use crate::key::Key;
+use crate::key::Type::SortedSet;
 use crate::reply::{Failure, Outcome, Reply};
 use crate::score::Score;
 use crate::sorted_sets::{self, Member, Order};
@@ -145,10 +146,25 @@ impl Range {
     }
 
     pub(crate) fn members(&self, key: &mut Key) -> Result<Vec<Member>, Failure> {
-        let all = sorted_sets::sorted(key)?;
-        let members = self.bounds.within(&all, self.order);
         let or_all = |count: i64| usize::try_from(count).unwrap_or(usize::MAX);
-        Ok(sorted_sets::page(key, members, self.order, or_all(self.offset), or_all(self.count)))
+        let (offset, count) = (or_all(self.offset), or_all(self.count));
+        let selected = match &self.bounds {
+            Bounds::Ranks(first, last) => {
+                let ranks = index_range(*first, *last, key.items(SortedSet)?.len());
+                sorted_sets::select(key, self.order, ranks.end, |_| true)?.map(|members| (members, ranks.start))
+            }
+            Bounds::Scores(min, max) => {
+                let is_wanted = |score| (*min, *max).contains(&score);
+                sorted_sets::select(key, self.order, offset.saturating_add(count), is_wanted)?
+                    .map(|members| (members, offset))
+            }
+            Bounds::Names(..) | Bounds::Nothing => None,
+        };
+        if let Some((members, skipped)) = selected {
+            return Ok(members.into_iter().skip(skipped).collect());
+        }
+        let all = sorted_sets::sorted(key)?;
+        Ok(sorted_sets::page(key, self.bounds.within(&all, self.order), self.order, offset, count))
     }
 }
 

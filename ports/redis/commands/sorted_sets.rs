@@ -1,4 +1,4 @@
-//! The commands on sorted sets. A sorted set is stored as a hash from members to scores, and a range sorts its members.
+//! The commands on sorted sets. A sorted set is stored as a hash from members to scores, and a range selects or sorts its members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +19,44 @@ pub(crate) type Member = (Score, Bytes);
 pub(crate) enum Order {
     Ascending,
     Descending,
+}
+
+/// A sort costs about as much as this many passes that select a few members.
+const SELECTIONS_MAX: usize = 4;
+
+/// The first `count` members in `order` among those with a wanted score, from one pass over the set. `None` if a sort is
+/// cheaper: the members are many, or the commands of the batch can share it.
+pub(crate) fn select(
+    key: &mut Key,
+    order: Order,
+    count: usize,
+    is_wanted: impl Fn(Score) -> bool,
+) -> Result<Option<Vec<Member>>, Failure> {
+    let items = key.items(SortedSet)?;
+    if items.sorted.is_some() || items.selections >= SELECTIONS_MAX || count > items.len() / SELECTIONS_MAX {
+        return Ok(None);
+    }
+    items.selections += 1;
+    let compare = |one: &(Score, &[u8]), other: &(Score, &[u8])| match order {
+        Order::Ascending => one.cmp(other),
+        Order::Descending => other.cmp(one),
+    };
+    // Members from `bound` on are known not to be among the first.
+    let (mut first, mut bound) = (Vec::new(), None);
+    items.visit(|name, stored| {
+        let member = (Score::of_stored(stored), name);
+        if is_wanted(member.0) && bound.is_none_or(|bound| compare(&member, &bound).is_lt()) {
+            first.push(member);
+            if first.len() > 2 * count + 64 {
+                bound = Some(*first.select_nth_unstable_by(count, compare).1);
+                first.truncate(count);
+            }
+        }
+    });
+    first.sort_unstable_by(compare);
+    let members = Vec::from_iter(first.iter().take(count).map(|(score, name)| (*score, Bytes::copy_from_slice(name))));
+    key.work += items.len() + 8 * members.len();
+    Ok(Some(members))
 }
 
 /// All members in ascending order. The commands of a batch share one sort while the set does not change.
@@ -183,8 +221,13 @@ pub(crate) fn zrank(key: &mut Key, arguments: &[Bytes], order: Order, command: &
 }
 
 pub(crate) fn take(key: &mut Key, count: usize, order: Order) -> Result<Vec<Member>, Failure> {
-    let all = sorted(key)?;
-    let members = page(key, &all, order, 0, count);
+    let members = match select(key, order, count, |_| true)? {
+        Some(members) => members,
+        None => {
+            let all = sorted(key)?;
+            page(key, &all, order, 0, count)
+        }
+    };
     remove(key, &members)?;
     Ok(members)
 }
@@ -194,5 +237,36 @@ pub(crate) fn zpop(key: &mut Key, arguments: &[Bytes], order: Order) -> Outcome 
         [] => Ok(Reply::Array(in_turn(take(key, 1, order)?))),
         [count] => Ok(Reply::Pairs(in_turn(take(key, count_of(count)?, order)?))),
         _ => Err(Failure::SYNTAX),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+    use crate::key::Environment;
+
+    #[test]
+    fn a_selection_has_the_members_with_which_a_sort_begins() {
+        for seed in 0..40_u64 {
+            let draw = |number: u64| xxh3_64(&(seed << 32 | number).to_be_bytes());
+            let member =
+                |number| (Bytes::from(format!("{}", draw(number) % 900)), Score((draw(number) >> 58) as f64).stored());
+            let environment = Environment { value_len_max: u32::MAX, ..Environment::default() };
+            let mut key = Key::new(None, environment);
+            key.insert(SortedSet, (0..800).map(member).collect()).unwrap();
+            // Some members are stored, and some are changed, added or removed since.
+            let mut key = Key::new(key.into_value(), environment);
+            key.insert(SortedSet, (800..830).map(member).collect()).unwrap();
+            key.remove(SortedSet, &Vec::from_iter((0..30).map(|number| member(number).0))).unwrap();
+            let (count, is_wanted) = (seed as usize, |score: Score| score.0 >= (seed % 5) as f64);
+            let mut all = sorted(&mut key.clone()).unwrap().to_vec();
+            all.retain(|(score, _)| is_wanted(*score));
+            for order in [Order::Ascending, Order::Descending] {
+                let expected = page(&mut key, &all, order, 0, count);
+                assert_eq!(select(&mut key, order, count, is_wanted).unwrap(), Some(expected), "seed {seed}");
+            }
+        }
     }
 }
