@@ -166,16 +166,16 @@ impl<'a> Answer<'a> {
         gets: &Gets,
         results: impl Iterator<Item = Option<StoredItem>>,
     ) -> Result<(), Error> {
-        let project = gets.wanted.projector();
+        let render = gets.wanted.renderer();
         let mut items = Array::default();
         let mut left = Array::default();
         for (key, result) in gets.keys.iter().zip(results) {
             match result {
                 Some(item) if self.bytes <= MAX_REPLY_BYTES => {
-                    let item = item.decode()?;
-                    self.consumed.add_get(table, gets.rate, item.as_ref());
-                    if let Some(item) = item
-                        && !self.push(&project(item), &mut items)
+                    let item = item.0.map(&render).transpose()?;
+                    self.consumed.add_read(table, None, gets.rate, item.as_ref().map_or(0, |(size, _)| *size));
+                    if let Some((_, json)) = item
+                        && !self.push(&json, &mut items)
                     {
                         left.push_item(key);
                     }
@@ -198,10 +198,10 @@ impl<'a> Answer<'a> {
     }
 
     /// Appends the item if the reply has room for it, and returns whether it had. The first item always fits.
-    fn push(&mut self, item: &Item, items: &mut Array) -> bool {
+    fn push(&mut self, json: &[u8], items: &mut Array) -> bool {
         let is_first = self.bytes == 0;
         let before = items.bytes();
-        items.push_item(item);
+        items.push_json(json);
         self.bytes += items.bytes() - before;
         let has_room = is_first || self.bytes <= MAX_REPLY_BYTES;
         if !has_room {

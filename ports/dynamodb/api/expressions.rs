@@ -1,8 +1,8 @@
 //! The members of a request that hold expressions, their placeholders, or the legacy parameters in their place.
 
 use cartwheel_items::{
-    Action, Condition, Constants, Fault, Invalid, Item, ItemWrite, Json, MAX_EXPRESSION_BYTES, Projection, Returns,
-    Scope, Selector, Update, Wording, echo, legacy, read_item, read_value,
+    Action, Condition, Constants, Fault, Invalid, Item, ItemWrite, Json, MAX_EXPRESSION_BYTES, Outline, Projection,
+    Returns, Scope, Selector, Update, Wording, decode_item, echo, item_size, legacy, read_item, read_value, write_item,
 };
 
 /// Three expressions have no room for more, at three bytes each.
@@ -109,6 +109,22 @@ impl Wanted {
     pub fn read(request: Json) -> Result<Self, Invalid> {
         let mut scope = scope(request, &["AttributesToGet"], &["ProjectionExpression"], &[], Wording::Current)?;
         Ok(Self { projection: projection(request, &mut scope)?, constants: scope.finish()? })
+    }
+
+    /// Returns a function from a stored item to its whole size, and the JSON of its wanted attributes.
+    pub fn renderer(&self) -> impl Fn(Vec<u8>) -> Result<(usize, Vec<u8>), Invalid> {
+        let project = self.projector();
+        move |stored| {
+            if self.projection.is_none()
+                && let Outline { size, is_verbatim: true, .. } = Outline::of(&stored, |_| false)?
+            {
+                return Ok((size, stored));
+            }
+            let (item, mut json) = (decode_item(&stored)?, Vec::new());
+            let size = item_size(&item);
+            write_item(&mut json, &project(item));
+            Ok((size, json))
+        }
     }
 
     pub fn projector(&self) -> impl Fn(Item) -> Item {

@@ -44,6 +44,11 @@ impl Object {
         }
     }
 
+    /// Adds a member that is JSON already.
+    pub fn put_json(&mut self, name: &str, json: &[u8]) {
+        self.member(name).extend_from_slice(json);
+    }
+
     pub fn put_object(&mut self, name: &str, object: Self) {
         self.member(name).extend(object.finish());
     }

@@ -32,12 +32,14 @@ pub async fn get(store: &impl Store, request: Json<'_>) -> Result<Vec<u8>, Error
     let table = table_names::open(store, name, Access::Read).await?;
     check_key(&key, &table.schema.key)?;
 
-    let item = only(store.get(&[(&table, &key)]).await)?.decode()?;
+    let item = only(store.get(&[(&table, &key)]).await)?.0.map(wanted.renderer()).transpose()?;
     let mut reply = Object::default();
     let mut consumed = Consumed::new(detail);
-    consumed.add_get(&table, rate, item.as_ref());
+    consumed.add_read(&table, None, rate, item.as_ref().map_or(0, |(size, _)| *size));
     consumed.report_one(&mut reply);
-    reply.put_item("Item", item.map(wanted.projector()).as_ref());
+    if let Some((_, json)) = item {
+        reply.put_json("Item", &json);
+    }
     Ok(reply.finish())
 }
 

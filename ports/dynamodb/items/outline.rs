@@ -143,6 +143,11 @@ impl<'a> Scanner<'a> {
     fn number(&mut self) -> Option<usize> {
         let text = self.plain_text()?;
         let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+        // Most numbers are short integers, whose size needs no arithmetic.
+        if matches!(unsigned, [b'1'..=b'9', ..]) && unsigned.len() < 20 && unsigned.iter().all(u8::is_ascii_digit) {
+            let digits = unsigned.iter().rposition(|digit| *digit != b'0')? + 1;
+            return Some(1 + (text.len() - unsigned.len()) + digits.div_ceil(2));
+        }
         let has_fraction = unsigned.contains(&b'.');
         let is_plain = matches!(unsigned, [b'1'..=b'9', ..] | [b'0', b'.', ..])
             && unsigned.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.')
@@ -197,6 +202,7 @@ mod tests {
         for attributes in [
             r#""a":{"S":""},"b":{"S":"é\"\\\n\u0001/"}"#,
             r#""a":{"N":"0"},"b":{"N":"-1200"},"c":{"N":"0.05"},"d":{"N":"-123.456"}"#,
+            r#""a":{"N":"7"},"b":{"N":"70"},"c":{"N":"-707"},"d":{"N":"1020300"},"e":{"N":"9999999999999999999"}"#,
             r#""a":{"B":""},"b":{"B":"AA=="},"c":{"B":"AAA="},"d":{"B":"AAAA"}"#,
             r#""a":{"BOOL":false},"b":{"BOOL":true},"c":{"NULL":true}"#,
             r#""a":{"SS":["a","bc"]},"b":{"NS":["1","2.5"]},"c":{"BS":["AA==","AQE="]}"#,
