@@ -4,7 +4,8 @@ use std::ffi::OsString;
 
 use bytes::Bytes;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel_client::{Bucket, Error, Scan, ScanPage, Value};
+use cartwheel::message::hello::VERSION_OF_2_0;
+use cartwheel_client::{Bucket, Error, Object, Scan, ScanPage, Value};
 use clap::Args;
 use serde::Serialize;
 
@@ -116,14 +117,18 @@ impl List {
         let mut cursor = self.cursor.clone().unwrap_or_default();
         let mut left = self.limit.unwrap_or(u64::MAX);
         let most = if self.values { ENTRIES_MAX } else { LIST_LIMIT_MAX };
+        let lists_values = self.values && !in_order && bucket.client().cluster().await?.version >= VERSION_OF_2_0;
+        let list = if lists_values { bucket.list().values() } else { bucket.list() };
         loop {
             let limit = u32::try_from(left).unwrap_or(u32::MAX).min(most);
-            let page = if in_order {
-                self.range.scan(bucket, view)?.cursor(cursor).limit(limit).page().await?
+            let (page, objects) = if in_order {
+                (self.range.scan(bucket, view)?.cursor(cursor).limit(limit).page().await?, Vec::new())
             } else {
-                unordered_page(bucket, cursor, limit).await?
+                let page = list.clone().cursor(cursor).limit(limit).page().await?;
+                let (keys, next, incomplete) = (page.keys, page.next, page.incomplete);
+                (ScanPage { keys, prefixes: Vec::new(), next, incomplete }, page.objects)
             };
-            let entries = self.entries(bucket, page.keys).await?;
+            let entries = self.entries(bucket, page.keys, objects).await?;
             left = left.saturating_sub((entries.len() + page.prefixes.len()) as u64);
             listing.note_incomplete(page.incomplete);
             if format == Some(Format::Json) {
@@ -140,13 +145,27 @@ impl List {
         }
     }
 
-    /// With --values, reads the keys and leaves out the keys that no longer have a value.
-    async fn entries(&self, bucket: &Bucket, keys: Vec<Bytes>) -> Result<Vec<Entry>, Error> {
+    /// With --values, reads the keys whose objects the page lacks, and leaves out the keys that no longer have a value.
+    async fn entries(
+        &self,
+        bucket: &Bucket,
+        keys: Vec<Bytes>,
+        mut objects: Vec<Option<Object>>,
+    ) -> Result<Vec<Entry>, Error> {
         if !self.values {
             return Ok(keys.into_iter().map(|key| (key, Vec::new())).collect());
         }
-        let entries = bucket.get_batch(keys).entries().await?.into_iter();
-        Ok(entries.map(|(key, object)| (key, object.values)).collect())
+        objects.resize(keys.len(), None);
+        let unknown = keys.iter().zip(&objects).filter(|(_, object)| object.is_none()).map(|(key, _)| key);
+        let (mut got, mut entries) = (bucket.get_batch(unknown).await.into_iter(), Vec::new());
+        for (key, object) in keys.into_iter().zip(objects) {
+            if let Some(object) = object.map(Ok).or_else(|| got.next()).transpose()?
+                && !object.is_absent()
+            {
+                entries.push((key, object.values));
+            }
+        }
+        Ok(entries)
     }
 
     fn show(&self, view: &BucketView, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
@@ -187,11 +206,6 @@ impl Listing {
         self.incomplete.sort_unstable();
         self.incomplete.dedup();
     }
-}
-
-async fn unordered_page(bucket: &Bucket, cursor: Bytes, limit: u32) -> Result<ScanPage, Error> {
-    let page = bucket.list().cursor(cursor).limit(limit).page().await?;
-    Ok(ScanPage { keys: page.keys, prefixes: Vec::new(), next: page.next, incomplete: page.incomplete })
 }
 
 /// The lines of a page, with its common prefixes in their places among the keys.
