@@ -20,6 +20,7 @@ mod lost_logs;
 mod open_files;
 mod opening;
 mod partition_keys;
+mod power_cut;
 mod removals;
 mod rocks;
 mod strace;

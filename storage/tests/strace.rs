@@ -13,6 +13,8 @@ pub struct Call {
     pub file: String,
     /// Its result, `0` or `-1 EIO (Input/output error) (INJECTED)` for example.
     pub answer: String,
+    /// The number of calls that had returned when this one began.
+    pub begun_after: usize,
 }
 
 /// Runs a child under `strace`, which must succeed, and returns its calls in the order of their
@@ -28,7 +30,7 @@ pub fn calls(options: &[&str], test: &str, directory: &Path) -> Vec<Call> {
 }
 
 fn parse(trace: &str) -> Vec<Call> {
-    let mut begun = HashMap::<&str, &str>::new();
+    let mut begun = HashMap::<&str, (&str, usize)>::new();
     let mut calls = Vec::new();
     for line in trace.lines() {
         let Some((thread, text)) = line.split_once(' ') else {
@@ -36,23 +38,23 @@ fn parse(trace: &str) -> Vec<Call> {
         };
         let text = text.trim_start();
         if let Some(beginning) = text.strip_suffix(" <unfinished ...>") {
-            begun.insert(thread, beginning);
+            begun.insert(thread, (beginning, calls.len()));
         } else if text.starts_with("<... ") {
             let beginning = begun.remove(thread).unwrap_or_default();
             calls.extend(call(beginning, text));
         } else {
-            calls.extend(call(text, text));
+            calls.extend(call((text, calls.len()), text));
         }
     }
     calls
 }
 
-fn call(beginning: &str, end: &str) -> Option<Call> {
+fn call((beginning, begun_after): (&str, usize), end: &str) -> Option<Call> {
     let (name, arguments) = beginning.split_once('(')?;
     let (_, file) = arguments.split_once('<')?;
     let (file, _) = file.split_once('>')?;
     let (_, answer) = end.rsplit_once(" = ")?;
-    Some(Call { name: name.to_owned(), file: file.to_owned(), answer: answer.to_owned() })
+    Some(Call { name: name.to_owned(), file: file.to_owned(), answer: answer.to_owned(), begun_after })
 }
 
 #[test]

@@ -72,6 +72,7 @@ fn the_sync_order_check_distinguishes_the_violations() {
         name: name.to_owned(),
         file: format!("/store/{file}"),
         answer: answer.to_owned(),
+        begun_after: 0,
     };
     let written = || call("write", "000004.log", "9");
     let synced = |answer| call("fdatasync", "000004.log", answer);
