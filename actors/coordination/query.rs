@@ -232,7 +232,7 @@ impl Queries {
         let begun = shards.at_replica(slice, move |at| {
             let ring = snapshot.read();
             let terms = at.machine.query_terms((&ring, node), &before)?;
-            match at.store.peek_range(&before.range(&terms)) {
+            match at.machine.peek_range(at.store, &before.range(&terms)) {
                 Some(read) => at.machine.answer_query((&ring, node), &before, terms, read).map(ControlFlow::Break),
                 None => Some(ControlFlow::Continue(terms)),
             }

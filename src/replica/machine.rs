@@ -45,6 +45,7 @@ pub struct Replica<A> {
     read_peeks: Peeks,
     /// Writes track their peeks separately: a Bloom filter answers the peek for a new key even if all read peeks miss.
     write_peeks: Peeks,
+    pub(super) range_peeks: Peeks,
     pub(super) large_reads: LargeReads<A>,
     pub(super) holds: Holds<A>,
     pub(super) dedup_histories: DedupHistories,
@@ -64,6 +65,7 @@ impl<A: Clone> Replica<A> {
             loads: Loads::default(),
             read_peeks: Peeks::default(),
             write_peeks: Peeks::default(),
+            range_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             holds: Holds::default(),
             dedup_histories: DedupHistories::beside_record_cache(cache_bytes),

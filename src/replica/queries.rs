@@ -19,7 +19,7 @@ use crate::replica::query_messages::{
     DEAD_RUN_MIN, QueryEntry, QueryMode, ReplicaQueried, ReplicaQuery, TombstonesConfirm, state_of,
 };
 use crate::ring::Ring;
-use crate::store::{Family, KeyRange, LocalEntry, Range, RangeRead, SliceId, StoredKey, successor};
+use crate::store::{Family, KeyRange, LocalEntry, Range, RangeRead, ReplicaStore, SliceId, StoredKey, successor};
 use crate::version::{Origin, Record, RecordHeader};
 
 /// The state of a slice before a range read.
@@ -123,6 +123,16 @@ impl<A: Clone> Replica<A> {
         let skips = query.request.mode == Some(QueryMode::SkipDead);
         let skipped = if skips { self.dead_ranges_of(query) } else { Vec::new() };
         Some(QueryTerms { origin: self.origin(), recovery_state, clock: self.clock(query.slice()), skipped })
+    }
+
+    /// Reads a range from the store's memory, unless most such reads fail: each opens every memtable and level.
+    pub fn peek_range(&mut self, store: &dyn ReplicaStore, range: &Range) -> Option<RangeRead> {
+        if self.range_peeks.skips_next() {
+            return None;
+        }
+        let read = store.peek_range(range);
+        self.range_peeks.ended(read.is_some());
+        read
     }
 
     /// The first dead ranges of a query. A record lies between two, unless it was purged, so a read meets no more.
