@@ -41,7 +41,10 @@ pub fn written_after_a_missed_truncation(seed: u64) -> Simulation {
             let before = clients[0].buckets().await?.len();
             cluster.inject(cluster.now(), Fault::Stall(links(&[1, 2], &[3])));
             let write = async {
-                while clients[0].buckets().await.is_ok_and(|buckets| buckets.len() == before) {}
+                // Until node 2 has heard of it too, a write with its vote precedes the truncation.
+                for client in &clients[..2] {
+                    while client.buckets().await.is_ok_and(|buckets| buckets.len() == before) {}
+                }
                 let puts =
                     join_all((0..12).map(|key| stale.put(key.to_string(), "value").timeout(secs(1)).send())).await;
                 cluster.inject(cluster.now(), Fault::Unstall(links(&[1, 2], &[3])));
