@@ -21,7 +21,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The log gives each interval's maximum latency in milliseconds, as most HdrHistogram tools expect.
 const NANOS_PER_MS: f64 = 1_000_000.0;
 
-/// The operations that have ended in one second, or in the part of it before the end of the run.
+/// The operations that have ended in one second, or in the part of it before the end of the run. The counts of the last one
+/// include the operations that were in flight then.
 #[derive(Debug, Serialize)]
 pub struct Second {
     /// The end of the interval, in seconds since the start.
@@ -31,6 +32,22 @@ pub struct Second {
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,
     pub max_ms: Option<f64>,
+}
+
+impl Second {
+    /// Counts the operations that have ended after the last of `all`, so that the seconds add up to the run.
+    pub fn add_late(all: &mut [Self], recorders: &[SharedRecorder]) {
+        let counted: u64 = all.iter().map(|second| second.errors).sum();
+        let Some(last) = all.last_mut() else {
+            return;
+        };
+        for recorder in recorders {
+            let mut recorder = recorder.lock();
+            last.operations += recorder.end_interval().count();
+            last.errors += recorder.errors();
+        }
+        last.errors -= counted;
+    }
 }
 
 pub struct Intervals {

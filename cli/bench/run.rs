@@ -7,7 +7,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel_client::{Client, Error};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::intervals::Intervals;
+use super::intervals::{Intervals, Second};
 use super::keys::KeySpace;
 use super::nodes::Nodes;
 use super::report::{Measured, Report};
@@ -65,15 +65,20 @@ async fn load_and_measure(
     tokio::select! {
         biased;
         loaded = threads.loaded() => loaded?,
-        _ = interrupt.recv() => return Err(Failure::Exited(INTERRUPTED)),
+        _ = interrupt.recv() => {
+            note("interrupted before the measurement began");
+            return Err(Failure::Exited(INTERRUPTED));
+        }
     }
     note(&format!("{} for {:?}", workload.mix.name, workload.length));
     let (before, own_before) = (nodes.status().await, process_time::cpu_us());
     let schedule = Arc::new(Schedule::starting_now(workload.length, workload.rate));
     let pacer = schedule.pace().map_err(|cause| Failure::Runtime { cause })?;
     threads.begin(&schedule);
-    let (each_second, is_interrupted) = intervals.report(&schedule, threads.recorders(), interrupt).await?;
+    let recorders = threads.recorders().to_vec();
+    let (mut each_second, is_interrupted) = intervals.report(&schedule, &recorders, interrupt).await?;
     let (recorder, sent) = threads.ended().await;
+    Second::add_late(&mut each_second, &recorders);
     let (elapsed, own_after) = (schedule.elapsed(), process_time::cpu_us());
     // If the pacer thread panicked, it stopped releasing operations, so none are counted as due but not started.
     let due = pacer.and_then(|pacer| pacer.join().ok());

@@ -71,7 +71,9 @@ pub enum Failure {
     /// A node of a local cluster runs but does not serve.
     #[error("{node} was not ready within {waited:?}: see its log")]
     NeverServed { node: String, waited: Duration },
-    #[error("no operation has succeeded, and {errors} have failed: the report counts them by kind")]
+    #[error(
+        "no operation has succeeded, and {errors} have failed: the report counts them by kind. Check that --bucket and --keys suit the workload, or leave them out"
+    )]
     NothingMeasured { errors: u64 },
     #[error("all nodes have ended")]
     AllEnded,

@@ -33,6 +33,7 @@ async fn every_bench_workload_runs_without_errors_and_reports_its_figures() {
         // Transactions may conflict.
         assert!(report["errors"] == 0 || workload == "transaction", "{report}");
         assert_eq!(report["each_second"].as_array().unwrap().len(), 1);
+        assert_eq!(report["each_second"][0]["operations"], report["operations"]);
         assert_eq!(report["node_versions"][0], report["version"]);
     }
     for workload in ["put", "mixed"] {
