@@ -16,7 +16,7 @@ pub struct Summary {
     pub transferred: u64,
     /// Items that the bucket already held, or that were not written because of `--only-missing`.
     pub unchanged: u64,
-    /// Items deleted after they were listed.
+    /// Listed items that a get has found deleted: meanwhile, or while an owner was away.
     pub gone: u64,
     /// Keys of an import whose values have all expired.
     pub expired: u64,
@@ -113,7 +113,7 @@ impl Summary {
         };
         let gone = match self.gone {
             0 => String::new(),
-            gone => format!(", deleted during the export {gone}"),
+            gone => format!(", found deleted {gone}"),
         };
         let beside = self.beside.as_ref().map_or(String::new(), Beside::as_text);
         format!(
@@ -161,7 +161,7 @@ mod tests {
         let summary = summary.took(Duration::from_millis(1500));
         assert_eq!(
             summary.as_text("imported"),
-            "imported 2, unchanged 1, skipped 1, failed 1, deleted during the export 1: 2.00 KiB in 1.5 s"
+            "imported 2, unchanged 1, skipped 1, failed 1, found deleted 1: 2.00 KiB in 1.5 s"
         );
         assert_eq!(summary.named.len(), 2);
     }
