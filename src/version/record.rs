@@ -294,7 +294,11 @@ impl Record {
 
     /// The record with only some versions. Two records that are restricted alike merge as they do as a whole.
     pub fn restricted_to(&self, keeps: impl Fn(&Version) -> bool) -> Self {
-        let versions = self.versions.iter().filter(|version| keeps(version)).cloned().collect();
+        self.with_versions(self.versions.iter().filter(|version| keeps(version)).cloned().collect())
+    }
+
+    /// The same for versions that the caller has chosen from this record, in their order.
+    pub(super) fn with_versions(&self, versions: Vec<Version>) -> Self {
         Self { history: self.history.clone(), versions, dedup_ids: self.dedup_ids.clone() }
     }
 
@@ -315,6 +319,31 @@ impl Record {
         }
         self.sort();
         result
+    }
+
+    /// Lets `change` work on each of `count` groups of versions in turn, as on a record of their own that shares the
+    /// history and the dedup ids. One pass finds all groups. After an error the record is unusable.
+    pub fn change_groups<E>(
+        &mut self,
+        count: usize,
+        group_of: impl Fn(&Version) -> Option<usize>,
+        mut change: impl FnMut(usize, &mut Self) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut groups = vec![Vec::new(); count];
+        for version in self.versions.extract_if(.., |version| group_of(version).is_some()) {
+            if let Some(at) = group_of(&version) {
+                groups[at].push(version);
+            }
+        }
+        let mut all = std::mem::take(&mut self.versions);
+        for (at, group) in groups.into_iter().enumerate() {
+            self.versions = group;
+            change(at, self)?;
+            all.append(&mut self.versions);
+        }
+        self.versions = all;
+        self.sort();
+        Ok(())
     }
 
     /// Whether this record has replaced a version that another record still holds.

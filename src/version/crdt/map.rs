@@ -180,8 +180,21 @@ impl Update<'_> {
             self.remove(record, owner)?;
         }
         let (mut last, mut has_new_field) = (None, false);
-        for (name, change) in self.changes {
-            let known = known(name.as_bytes(), [record, self.found]);
+        let places = BTreeMap::from_iter(self.changes.iter().map(|(name, _)| name.as_bytes()).zip(0..));
+        let change_of = |version: &Version| places.get(Field::of(version)?.name).copied();
+        let mut found = vec![Vec::new(); self.changes.len()];
+        for version in self.found.versions() {
+            if let Some(at) = change_of(version) {
+                found[at].push(version.clone());
+            }
+        }
+        // A caller may have used the request id for another field, which then counts as an earlier attempt.
+        let group_of = |version: &Version| {
+            if self.is_one_version() && version.request == self.request { Some(0) } else { change_of(version) }
+        };
+        record.change_groups(self.changes.len(), group_of, |at, record| {
+            let (name, change) = &self.changes[at];
+            let known = known(name.as_bytes(), [record, &self.found.with_versions(std::mem::take(&mut found[at]))]);
             known.check_time(self.now)?;
             has_new_field |= known.visible(self.now).next().is_none();
             let minted = match change {
@@ -191,7 +204,8 @@ impl Update<'_> {
                 FieldChange::Increment(delta) => Some(self.increment(name, *delta, (record, &known), owner)?),
             };
             last = minted.or(last);
-        }
+            Ok::<_, RequestError>(())
+        })?;
         if !self.changes.is_empty() {
             self.check_room(record, len_before, has_new_field)?;
         }
@@ -230,15 +244,18 @@ impl Update<'_> {
 
     fn remove(&self, record: &mut Record, owner: &mut impl Owner) -> Result<(), RequestError> {
         let has_seen_the_read = record.history().includes(&self.removed.history);
-        let with_runs = BTreeSet::from_iter(record.live().filter_map(Field::of).map(Field::prefix));
-        for (field, context) in observed_counters(self.removed)? {
-            let prefix = field.prefix();
+        let counters = observed_counters(self.removed)?;
+        let places = BTreeMap::from_iter(counters.iter().map(|(field, _)| *field).zip(0..));
+        let group_of = |version: &Version| places.get(&Field::of(version)?).copied();
+        record.change_groups(counters.len(), group_of, |at, record| {
+            let (field, context) = &counters[at];
             // A counter that is removed already keeps its reset, which would never settle if each delete renewed it.
-            let is_removed = has_seen_the_read && !with_runs.contains(&prefix);
+            let is_removed = has_seen_the_read && record.siblings() == 0;
             if !is_removed && !failpoints::is_planted(PlantedBug::RemoveFieldsByDots) {
-                record.change_part(&prefix, |part| counter::delete(part, &context, owner))?;
+                record.change_part(&field.prefix(), |part| counter::delete(part, context, owner))?;
             }
-        }
+            Ok::<_, RequestError>(())
+        })?;
         record.replace_values(self.removed, self.request);
         Ok(())
     }
