@@ -1,6 +1,6 @@
 //! Key listing: reads this node's keys, and assembles pages for clients.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +8,14 @@ use actix::Recipient;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
-use cartwheel::coordination::listing::{IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
+use cartwheel::coordination::listing::{
+    Dispute, IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, Presence, ScanPage, settle,
+};
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::keyspace::Keyspace;
-use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME, LIST_PAGE_TIME, RANGE_BYTES_MAX};
+use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME, RANGE_BYTES_MAX};
 use cartwheel::message::client::{
     Get, Got, List, ListItems, Listed, ListedItems, QuorumOptions, RequestError, Scan, Scanned,
 };
@@ -93,10 +95,11 @@ impl Listings {
     }
 
     async fn page(&self, list: List, wait: Duration) -> Result<Listed, RequestError> {
-        let began = self.clock.now();
+        let deadline = self.deadline_of_checks(wait);
         let mut listing = self.begin(list, wait).await?;
         let (mut listed, disputed) = self.walk(&mut listing, wait).await?.into_keys();
-        self.drop_deleted(listing.bucket(), &mut listed.keys, &disputed, (began, wait)).await;
+        let checked = self.check_keys(listing.bucket(), &disputed, deadline).await;
+        settle(&mut listed.keys, &mut listed.incomplete, &disputed, &checked);
         Ok(listed)
     }
 
@@ -153,32 +156,26 @@ impl Listings {
         }
     }
 
-    /// Removes the disputed keys in which a get finds no value. A key stays if its get fails: a listing omits no key.
-    async fn drop_deleted(
-        &self,
-        bucket: &Bucket,
-        keys: &mut Vec<Bytes>,
-        disputed: &[Bytes],
-        (began, wait): (Moment, Duration),
-    ) {
-        if disputed.is_empty() || failpoints::is_planted(PlantedBug::ListDisputedKeys) {
-            return;
+    /// The checks end before the client's timeout, so that the page can name its incomplete partitions.
+    fn deadline_of_checks(&self, wait: Duration) -> Moment {
+        self.clock.now().after(wait - wait / 10)
+    }
+
+    /// Gets as many disputed keys as the time allows.
+    async fn check_keys(&self, bucket: &Bucket, disputed: &[Dispute], deadline: Moment) -> Vec<Presence> {
+        if failpoints::is_planted(PlantedBug::ListDisputedKeys) {
+            return vec![Presence::Live; disputed.len()];
         }
-        let deadline = began.after(wait - wait / 10).min(self.clock.now().after(2 * LIST_PAGE_TIME));
-        let mut deleted = BTreeSet::new();
+        let mut checked = Vec::with_capacity(disputed.len());
         let at_once = (DISPUTED_BYTES / (bucket.value_len_max as usize).max(1)).clamp(1, DISPUTED_AT_ONCE);
         for some in disputed.chunks(at_once) {
-            let gets = self.get_each(bucket, some.to_vec(), deadline);
+            let gets = self.get_each(bucket, some.iter().map(|key| key.name.clone()).collect(), deadline);
             let Ok(replies) = tokio::time::timeout(deadline.since(self.clock.now()), gets).await else {
                 break;
             };
-            for (key, got) in some.iter().zip(replies) {
-                if got.is_ok_and(|got| got.values.is_empty()) {
-                    deleted.insert(key);
-                }
-            }
+            checked.extend(replies.iter().map(Presence::of_key));
         }
-        keys.retain(|key| !deleted.contains(key));
+        checked
     }
 
     /// Reads keys on which the owners have not agreed.
@@ -307,39 +304,35 @@ impl Listings {
     }
 
     pub(super) async fn scan_page(&self, scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
-        let began = self.clock.now();
-        let (mut scanned, prefixes) = self.scan_keys(scan.clone(), wait).await?;
-        let deadline = began.after(wait - wait / 10).min(self.clock.now().after(2 * LIST_PAGE_TIME));
-        let checks = prefixes.into_iter().map(|prefix| {
-            let scan = Scan { prefix: prefix.clone(), delimiter: Bytes::new(), cursor: Bytes::new(), ..scan.clone() };
-            async move { (prefix, self.is_empty(scan, deadline).await) }
+        let deadline = self.deadline_of_checks(wait);
+        let (mut scanned, disputed) = self.scan_keys(scan.clone(), wait).await?;
+        let checks = disputed.iter().map(|prefix| {
+            let scan =
+                Scan { prefix: prefix.name.clone(), delimiter: Bytes::new(), cursor: Bytes::new(), ..scan.clone() };
+            self.check_prefix(scan, deadline)
         });
-        let mut checks = futures::stream::iter(checks).buffer_unordered(PREFIXES_AT_ONCE);
-        while let Some((prefix, is_empty)) = checks.next().await {
-            scanned.prefixes.retain(|own| !is_empty || *own != prefix);
-        }
+        let checked: Vec<_> = futures::stream::iter(checks).buffered(PREFIXES_AT_ONCE).collect().await;
+        settle(&mut scanned.prefixes, &mut scanned.incomplete, &disputed, &checked);
         Ok(scanned)
     }
 
-    /// Whether a range is known to have no key before the deadline.
-    async fn is_empty(&self, mut scan: Scan, deadline: Moment) -> bool {
+    /// Looks for a key in the range of a common prefix.
+    async fn check_prefix(&self, mut scan: Scan, deadline: Moment) -> Presence {
         scan.limit = 1;
         while self.clock.now() < deadline
             && let Ok((page, _)) = self.scan_keys(scan.clone(), deadline.since(self.clock.now())).await
-            && page.keys.is_empty()
-            && page.incomplete.is_empty()
         {
-            if page.next.is_empty() {
-                return true;
+            if let Some(presence) = Presence::of_prefix(&page) {
+                return presence;
             }
             (scan.cursor, scan.limit) = (page.next, LIST_LIMIT_MAX.min(8 * scan.limit));
         }
-        false
+        Presence::Unknown
     }
 
     /// A page without deleted keys, and those of its common prefixes whose keys may all be deleted.
-    async fn scan_keys(&self, scan: Scan, wait: Duration) -> Result<(Scanned, Vec<Bytes>), RequestError> {
-        let began = self.clock.now();
+    async fn scan_keys(&self, scan: Scan, wait: Duration) -> Result<(Scanned, Vec<Dispute>), RequestError> {
+        let deadline = self.deadline_of_checks(wait);
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, self.node, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let request = page.request.clone();
@@ -368,7 +361,8 @@ impl Listings {
         }
         drop(replies);
         let (mut scanned, disputed) = page.finish();
-        self.drop_deleted(page.bucket(), &mut scanned.keys, &disputed.keys, (began, wait)).await;
+        let checked = self.check_keys(page.bucket(), &disputed.keys, deadline).await;
+        settle(&mut scanned.keys, &mut scanned.incomplete, &disputed.keys, &checked);
         Ok((scanned, disputed.prefixes))
     }
 

@@ -90,13 +90,11 @@ impl Cursor {
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, CursorError> {
-        let (len, len_min) = (bytes.len(), PREFIX_LEN + SUM_LEN);
-        if len < len_min {
-            let (len, len_min) = (len as u64, len_min as u64);
-            return Err(CursorError::TooShort { len, len_min });
+        if bytes.len() < PREFIX_LEN + SUM_LEN {
+            return Err(CursorError::Damaged);
         }
         let mut body = bytes.clone();
-        let mut sum = body.split_off(len - SUM_LEN);
+        let mut sum = body.split_off(bytes.len() - SUM_LEN);
         if sum.get_u64() != xxh3_64(&body) {
             return Err(CursorError::Damaged);
         }
@@ -198,10 +196,10 @@ mod tests {
     }
 
     #[test]
-    fn a_short_cursor_is_refused_with_its_length() {
-        let error = parse(&Bytes::from_static(b"zzz")).unwrap_err();
-        let (len, len_min) = (3, 14);
-        assert_eq!(error, CursorError::TooShort { len, len_min });
+    fn the_cursor_of_a_scan_is_refused() {
+        for bound in ["a", "a key that is longer than a checksum"] {
+            assert_eq!(parse(&Bytes::from(format!("s\0\0\0\x05{bound}"))), Err(CursorError::Damaged));
+        }
     }
 
     #[test]

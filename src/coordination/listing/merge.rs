@@ -73,7 +73,10 @@ impl<'a> Merge<'a> {
         }
         if !is_live {
             // The delete of a register may never be chosen. An owner that has purged the tombstone has known it.
-            let tombstone = record.filter(|_| !clocks.is_empty()).and_then(|record| Record::decode(record).ok());
+            let tombstone = match record {
+                Some(record) if !clocks.is_empty() => Record::decode(record).ok(),
+                _ => None,
+            };
             let has_purged = |clock: &&Option<SliceClock>| match (&tombstone, clock) {
                 (Some(tombstone), Some(clock)) => tombstone.is_purgeable(|dot| clock.covers(dot)),
                 _ => false,
@@ -150,7 +153,9 @@ mod tests {
     fn the_tombstone_of_a_register_needs_a_get_unless_all_owners_have_voted_for_it() {
         let of_registers = |leaves: &str, confirms| {
             let mut reply = reply(leaves, confirms);
-            reply.listed.keys.iter_mut().for_each(|(_, is_live)| *is_live = false);
+            for (_, is_live) in &mut reply.listed.keys {
+                *is_live = false;
+            }
             reply.listed.clock = Some(SliceClock::default());
             reply
         };

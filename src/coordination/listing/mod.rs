@@ -9,6 +9,7 @@
 //! ```
 
 mod cursor;
+mod disputes;
 mod index_walk;
 mod leaves;
 mod merge;
@@ -21,12 +22,13 @@ mod walk;
 
 pub use cartwheel_wire::listing::CursorError;
 pub use cursor::position_of;
+pub use disputes::{Dispute, Disputes, Presence, settle};
 pub use index_walk::IndexWalk;
 pub(crate) use index_walk::after_prefix;
 pub use owner_scan::OwnerScan;
 pub use page::ListedPage;
 pub(crate) use quorum::ListingQuorum;
-pub use scan::{Disputed, ScanPage};
+pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
 
 pub use cursor::{cursor_after, cursor_at, hash_after};

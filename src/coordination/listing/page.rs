@@ -2,17 +2,20 @@
 
 use bytes::Bytes;
 
+use super::disputes::{Dispute, Disputes};
 use super::merge::Finding;
 use crate::bucket::Bucket;
 use crate::coordination::query::got_of;
 use crate::limits::QUERY_PAGE_BYTES;
 use crate::message::client::{Listed, ListedItem, ListedItems};
+use crate::store::StoredKey;
 use crate::time::WallTime;
 use crate::version::ContextSecret;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedPage {
     keys: Vec<(Bytes, Finding)>,
+    disputes: Disputes,
     /// The bytes of the records.
     bytes: usize,
     /// The cursor of the next page; empty after the last.
@@ -21,15 +24,22 @@ pub struct ListedPage {
 }
 
 impl ListedPage {
-    pub(super) fn add(&mut self, key: Bytes, finding: Finding) {
-        if let Finding::Agreed(record) = &finding {
-            self.bytes += record.len();
+    pub(super) fn add(&mut self, key: &StoredKey, finding: Finding) {
+        match &finding {
+            Finding::Agreed(record) => self.bytes += record.len(),
+            Finding::Disputed => {
+                self.disputes.keys.push(Dispute { name: key.key(), partition: key.slice().partition.0 })
+            }
+            Finding::Live => {}
         }
-        self.keys.push((key, finding));
+        self.keys.push((key.key(), finding));
     }
 
     /// The further keys that the page is likely to have room for; zero once it is full.
     pub(super) fn room(&self, limit: usize) -> usize {
+        if self.disputes.is_full() {
+            return 0;
+        }
         let keys = limit - self.keys.len();
         match self.bytes {
             0 => keys,
@@ -38,11 +48,9 @@ impl ListedPage {
     }
 
     /// The reply with keys alone, and those of its keys that a get may find deleted.
-    pub fn into_keys(self) -> (Listed, Vec<Bytes>) {
-        let disputed = self.keys.iter().filter(|(_, finding)| *finding == Finding::Disputed);
-        let disputed = disputed.map(|(key, _)| key.clone()).collect();
+    pub fn into_keys(self) -> (Listed, Vec<Dispute>) {
         let keys = self.keys.into_iter().map(|(key, _)| key).collect();
-        (Listed { keys, next: self.next, incomplete: self.incomplete }, disputed)
+        (Listed { keys, next: self.next, incomplete: self.incomplete }, self.disputes.keys)
     }
 
     pub fn into_items(self, bucket: &Bucket, now: WallTime, secret: &ContextSecret) -> ListedItems {

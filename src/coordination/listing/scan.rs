@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::CursorError;
+use super::disputes::{Dispute, Disputes};
 use super::index_walk::after_prefix;
 use super::quorum::ListingQuorum;
 use crate::bucket::Bucket;
@@ -22,13 +23,6 @@ use crate::store::SliceId;
 const CURSOR_HEAD_LEN: usize = 5;
 const FORWARD: u8 = b's';
 const REVERSE: u8 = b'r';
-
-/// The names of a page that an owner has replied without, and which may have been deleted.
-#[derive(Debug, Default)]
-pub struct Disputed {
-    pub keys: Vec<Bytes>,
-    pub prefixes: Vec<Bytes>,
-}
 
 #[derive(Debug)]
 pub struct ScanPage {
@@ -115,25 +109,29 @@ impl ScanPage {
         })
     }
 
-    /// Whether no key of a common prefix is known to be on all its owners that have replied.
-    fn is_disputed_prefix(&self, prefix: &Bytes) -> bool {
-        let mut is_disputed = false;
+    /// A key of a common prefix, unless some key of the prefix is known to be on all its owners that have replied.
+    fn disputed_key_of(&self, prefix: &Bytes) -> Option<&Bytes> {
+        let mut disputed = None;
         for (_, ReplicaScanned { witnesses, .. }) in &self.replies {
             let is_before = |key: &Bytes| !key.starts_with(prefix) && (key < prefix) != self.request.reverse;
             if let Some(key) = witnesses.get(witnesses.partition_point(is_before)).filter(|key| key.starts_with(prefix))
             {
                 if !self.lacks(key, prefix) {
-                    return false;
+                    return None;
                 }
-                is_disputed = true;
+                disputed = Some(key);
             }
         }
-        is_disputed
+        disputed
+    }
+
+    fn dispute(&self, name: &Bytes, key: &Bytes) -> Dispute {
+        Dispute { name: name.clone(), partition: self.ring.target(&self.bucket, key).stored.slice().partition.0 }
     }
 
     /// Merges the replies into a page: the keys and common prefixes up to the bound that every reply has reached, and a
     /// cursor if more may follow.
-    pub fn finish(&mut self) -> (Scanned, Disputed) {
+    pub fn finish(&mut self) -> (Scanned, Disputes) {
         let mut page = Scanned { incomplete: self.incomplete(), ..Scanned::default() };
         let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
         let rests = self.replies.iter().filter_map(|(_, reply)| reply.rest.clone());
@@ -148,28 +146,34 @@ impl ScanPage {
             Vec::from_iter(self.replies.iter().flat_map(|(_, reply)| &reply.names).filter(|name| is_reached(name)));
         // The stable sort merges the sorted replies.
         all.sort_by(|one, other| if reverse { other.cmp(one) } else { one.cmp(other) });
-        let mut names = Vec::from_iter(all.chunk_by(|one, next| one == next).map(|same| (same[0], same.len())));
-        let is_cut = names.len() > limit;
-        names.truncate(limit);
-        let goes_on = names.last().is_none_or(|(last, _)| self.request.pass(last)) && (is_cut || reached.is_some());
+        let (mut disputes, mut last, mut is_cut) = (Disputes::default(), None, false);
+        for same in all.chunk_by(|one, next| one == next) {
+            is_cut = page.keys.len() + page.prefixes.len() == limit || disputes.is_full();
+            if is_cut {
+                break;
+            }
+            let ((name, is_prefix), is_in_all) = (same[0], same.len() == self.replies.len());
+            if *is_prefix {
+                page.prefixes.push(name.clone());
+                if !is_in_all && let Some(key) = self.disputed_key_of(name) {
+                    disputes.prefixes.push(self.dispute(name, key));
+                }
+            } else {
+                page.keys.push(name.clone());
+                if !is_in_all && self.lacks(name, name) {
+                    disputes.keys.push(self.dispute(name, name));
+                }
+            }
+            last = Some(same[0]);
+        }
+        let goes_on = last.is_none_or(|last| self.request.pass(last)) && (is_cut || reached.is_some());
         if let Some(reached) = reached.filter(|_| !is_cut) {
             self.request.narrow(reached);
         }
         if goes_on {
             page.next = [&cursor_head(&self.request)[..], &self.request.bound()].concat().into();
         }
-        let mut disputed = Disputed::default();
-        for ((name, is_prefix), replies) in names {
-            let is_in_all = replies == self.replies.len();
-            if *is_prefix {
-                page.prefixes.push(name.clone());
-                disputed.prefixes.extend((!is_in_all && self.is_disputed_prefix(name)).then(|| name.clone()));
-            } else {
-                page.keys.push(name.clone());
-                disputed.keys.extend((!is_in_all && self.lacks(name, name)).then(|| name.clone()));
-            }
-        }
-        (page, disputed)
+        (page, disputes)
     }
 }
 

@@ -337,7 +337,7 @@ impl Listing {
             if !is_read_quorum && matches!(finding, Finding::Agreed(_)) {
                 finding = Finding::Live;
             }
-            self.page.add(key.key(), finding);
+            self.page.add(&key, finding);
             count += 1;
             if self.wanted() == 0 {
                 return (count, key.as_bytes().clone());

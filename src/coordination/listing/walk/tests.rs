@@ -126,6 +126,19 @@ fn begin(ring: &Arc<Ring>, cursor: Bytes, limit: u32) -> Result<Listing, Request
 }
 
 #[test]
+fn a_page_has_no_more_disputed_keys_than_it_can_check() {
+    let mut owners = Owners::new();
+    for key in 0..600 {
+        owners.put(&format!("{key}"), &[1], true);
+        owners.put(&format!("{key}"), &[2, 3], false);
+    }
+    owners.away.push(NodeId(3));
+    owners.looks = 1000;
+    assert_eq!(owners.page(Bytes::new(), 1000).keys.len(), 256);
+    assert_eq!(owners.all(1000).len(), 600);
+}
+
+#[test]
 fn every_key_is_listed_once_whatever_the_limit() {
     let mut owners = Owners::new();
     let names: Vec<_> = (10..60).map(|at| format!("key-{at}")).collect();
