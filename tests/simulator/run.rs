@@ -30,7 +30,7 @@ use crate::network::{LATENCY_MAX, LATENCY_MIN, Outage, Tap, Wires};
 use crate::panics;
 use crate::progress::{OldCopy, Progress};
 use crate::report::Report;
-use crate::settling::settle;
+use crate::settling::{await_gossip, settle};
 use crate::simulation::Simulation;
 use crate::trace::Trace;
 
@@ -56,6 +56,9 @@ pub fn run(mut simulation: Simulation) -> Report {
     let ended = run_with_faults(&mut sim, &mut fault_injector, auditor, &simulation);
     if let Some(within) = simulation.settles_within.filter(|_| ended) {
         settle(&mut sim, &mut fault_injector, within);
+    }
+    if ended {
+        await_gossip(&mut sim, &mut fault_injector);
     }
     let length = sim.elapsed();
     drop(sim);

@@ -16,6 +16,9 @@ use crate::disk::values;
 use crate::faults::{FaultInjector, disk};
 use crate::history::BucketKey;
 
+/// The time in which gossip reaches all members.
+const GOSSIP_TIME: Duration = Duration::from_secs(10);
+
 /// The time between two looks into the stores.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -54,6 +57,17 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
         }
     }
     fault_injector.history.borrow_mut().happened("stores that ended with the same bytes");
+}
+
+/// Lets the cluster run until the member lists are equal. A node may just have published its progress or a generation.
+pub fn await_gossip(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector) {
+    let until = sim.elapsed() + GOSSIP_TIME;
+    while !fault_injector.members.agree() && sim.elapsed() < until {
+        fault_injector.act(sim);
+        if let Err(error) = sim.step() {
+            return fault_injector.trace.fail(format!("it broke off: {error}"));
+        }
+    }
 }
 
 /// The time that an operator's throttle imposes on the scrub. One pass finds the origins that dedup ids wait for, and the

@@ -33,9 +33,6 @@ const LOOKS: u32 = 6;
 /// The time in which late repairs arrive.
 const SETTLING: Duration = Duration::from_secs(1);
 
-/// The time in which gossip reaches all members.
-const GOSSIP_TIME: Duration = Duration::from_secs(10);
-
 /// The longest that one of the auditor's reads may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -73,11 +70,6 @@ impl Auditor {
         compare_sizes(&self.cluster, nodes[0]).await;
         let nodes = nodes.iter().cycle().skip(1);
         join_all(nodes.zip(self.buckets()).map(|(node, bucket)| self.list(*node, bucket))).await;
-        // A node may just have published its progress, and the member lists are compared when this look ends.
-        let until = self.cluster.now() + GOSSIP_TIME;
-        while !self.cluster.members_agree() && self.cluster.now() < until {
-            self.cluster.sleep(ATTEMPT_EVERY).await;
-        }
         Ok(())
     }
 
