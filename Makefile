@@ -20,8 +20,10 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 # The packages that never see RocksDB.
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-dynamodb -p cartwheel-dynamodb-api -p cartwheel-items -p cartwheel-memory-store -p cartwheel-redis -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally -p cartwheel-aggregate -p cartwheel-outbox
 
-# Simulated clusters run in an optimised build of their own.
-SIMULATED := --config .cargo/simulator.toml $(TESTED) --test simulation
+# Simulated clusters and the nodes of the tests in Python share a build whose core is optimised. Unoptimised nodes under
+# load miss their timeouts.
+OPTIMISED := --config .cargo/simulator.toml $(TESTED)
+SIMULATED := $(OPTIMISED) --test simulation
 
 # An eighth of the planted bugs, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
@@ -70,11 +72,11 @@ test: setup ## run the tests in Rust that need no optimised build; faster where 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
 # same time: the lints use the core that is idle while the simulator compiles.
 check: ## what CI runs: the demo, `make test`, the tests in Python, scenarios, the first seeds of the mix, an eighth of the planted bugs, lints
-	@SHARE=$(ROTATING_SHARE) scripts/steps demo test test-python test-idle simulator+fmt-check+lint scenarios+sim-short+planted
+	@SHARE=$(ROTATING_SHARE) scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted
 	@echo '`make check-all` adds the other planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
 
 check-all: ## before a release: `make check` with all planted bugs, instruction counts, API documentation and dynoxide
-	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test test-python test-idle simulator+fmt-check+lint scenarios+sim-short+planted ratchet+doc
+	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted ratchet+doc
 
 test-units: setup ## run the tests of `make test` that start no program
 	scripts/test units $(TESTED)
@@ -83,11 +85,11 @@ test-processes: setup ## run the tests of `make test` that start the program
 	scripts/test processes $(TESTED)
 
 test-python: setup ## run the tests in Python: client, console, documents, and the ports with other people's libraries
-	cargo build $(TESTED) --bin cartwheel
+	cargo build $(OPTIMISED) --bin cartwheel
 	@scripts/python test
 
 test-idle: setup ## run the tests in Python that need an idle machine
-	cargo build $(TESTED) --bin cartwheel
+	cargo build $(OPTIMISED) --bin cartwheel
 	@scripts/python test-idle
 
 test-core: ## run the unit tests of src/
