@@ -55,14 +55,14 @@ impl<'a> Scanner<'a> {
     /// Also returns the number of attributes, each of which `visit` gets with its JSON.
     fn map(&mut self, level: usize, mut visit: impl FnMut(&[u8], &[u8]) -> Option<()>) -> Option<(usize, usize)> {
         let mut last: &[u8] = &[];
-        self.sequence(b"{", b"}", |own| {
+        self.sequence(b'{', b'}', |own| {
             let name = own.plain_text()?;
             // Ascending names are distinct.
             if name <= last {
                 return None;
             }
             last = name;
-            own.take(b":")?;
+            own.take(b':')?;
             let before = own.0;
             let size = own.value(level)?;
             visit(name, &before[..before.len() - own.0.len()])?;
@@ -74,37 +74,37 @@ impl<'a> Scanner<'a> {
         if level > MAX_LEVELS {
             return None;
         }
-        self.take(b"{")?;
+        self.take(b'{')?;
         let tag = self.plain_text()?;
-        self.take(b":")?;
+        self.take(b':')?;
         let size = match tag {
             b"S" => self.text()?,
             b"N" => self.number()?,
             b"B" => self.binary()?,
-            b"BOOL" | b"NULL" => self.take(b"true").or_else(|| self.take(b"false")).map(|()| 1)?,
-            b"SS" => self.sequence(b"[", b"]", Self::text)?.0,
-            b"NS" => self.sequence(b"[", b"]", Self::number)?.0,
-            b"BS" => self.sequence(b"[", b"]", Self::binary)?.0,
-            b"L" => with_overhead(self.sequence(b"[", b"]", |own| own.value(level + 1))?),
+            b"BOOL" | b"NULL" => self.boolean()?,
+            b"SS" => self.sequence(b'[', b']', Self::text)?.0,
+            b"NS" => self.sequence(b'[', b']', Self::number)?.0,
+            b"BS" => self.sequence(b'[', b']', Self::binary)?.0,
+            b"L" => with_overhead(self.sequence(b'[', b']', |own| own.value(level + 1))?),
             b"M" => with_overhead(self.map(level + 1, ignore)?),
             _ => return None,
         };
-        self.take(b"}")?;
+        self.take(b'}')?;
         Some(size)
     }
 
     /// The sum of the sizes of some parts between two brackets, and their number.
     fn sequence(
         &mut self,
-        opening: &[u8],
-        closing: &[u8],
+        opening: u8,
+        closing: u8,
         mut part: impl FnMut(&mut Self) -> Option<usize>,
     ) -> Option<(usize, usize)> {
         self.take(opening)?;
         let (mut size, mut count) = (0, 0);
         while self.take(closing).is_none() {
             if count > 0 {
-                self.take(b",")?;
+                self.take(b',')?;
             }
             size += part(self)?;
             count += 1;
@@ -113,7 +113,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn text(&mut self) -> Option<usize> {
-        self.take(b"\"")?;
+        self.take(b'"')?;
         let mut size = 0;
         loop {
             let at = memchr2(b'"', b'\\', self.0)?;
@@ -134,15 +134,16 @@ impl<'a> Scanner<'a> {
 
     /// A short text without an escape.
     fn plain_text(&mut self) -> Option<&'a [u8]> {
-        self.take(b"\"")?;
-        let (text, rest) = self.0.split_at(self.0.iter().position(|byte| matches!(byte, b'"' | b'\\'))?);
-        self.0 = rest.strip_prefix(b"\"")?;
+        self.take(b'"')?;
+        let text;
+        (text, self.0) = self.0.split_at(self.0.iter().position(|byte| matches!(byte, b'"' | b'\\'))?);
+        self.take(b'"')?;
         Some(text)
     }
 
     fn number(&mut self) -> Option<usize> {
         let text = self.plain_text()?;
-        let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+        let unsigned = if let [b'-', rest @ ..] = text { rest } else { text };
         // Most numbers are short integers, whose size needs no arithmetic.
         if matches!(unsigned, [b'1'..=b'9', ..]) && unsigned.len() < 20 && unsigned.iter().all(u8::is_ascii_digit) {
             let digits = unsigned.iter().rposition(|digit| *digit != b'0')? + 1;
@@ -164,9 +165,15 @@ impl<'a> Scanner<'a> {
         (text.len() / 4 * 3).checked_sub(padding)
     }
 
-    fn take(&mut self, expected: &[u8]) -> Option<()> {
-        self.0 = self.0.strip_prefix(expected)?;
-        Some(())
+    fn boolean(&mut self) -> Option<usize> {
+        self.0 = self.0.strip_prefix(b"true").or_else(|| self.0.strip_prefix(b"false"))?;
+        Some(1)
+    }
+
+    /// A comparison of slices would call `memcmp`, which took a tenth of a `Scan`.
+    fn take(&mut self, expected: u8) -> Option<()> {
+        let (first, rest) = self.0.split_first()?;
+        (*first == expected).then(|| self.0 = rest)
     }
 }
 
