@@ -330,6 +330,22 @@ mod tests {
     }
 
     #[test]
+    fn the_first_register_makes_room_for_ballots_in_steps() {
+        let mut cache = RecordCache::new(1 << 20, 7);
+        for at in 0..20_000 {
+            cache.insert(&key(at), &Bytes::from_static(b"data"));
+        }
+        let (dot, before) = (crate::version::Dot { origin: crate::version::Origin(1), counter: 1 }, cache.clock.len());
+        let register = Record::of_change(None, 1, dot);
+        cache.insert(&key(0), &register);
+        assert!(cache.bytes > cache.entry_bytes_max && before - cache.clock.len() < 10);
+        for _ in 0..before {
+            cache.insert(&key(0), &register);
+        }
+        assert!(cache.bytes <= cache.entry_bytes_max);
+    }
+
+    #[test]
     fn a_cached_record_keeps_no_read_buffer_alive() {
         let (mut cache, buffer) = (RecordCache::new(1 << 20, 7), Bytes::from(vec![1; 1 << 16]));
         cache.insert(&key(0), &buffer.slice(..2 * COPIED_LEN_MAX));

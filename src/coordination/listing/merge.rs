@@ -164,4 +164,13 @@ mod tests {
         let leaves = Vec::from_iter(Merge::of(&replies, 0).map(|(key, finding)| (key.hash().0 >> 54, finding)));
         assert_eq!(leaves, [1, 2, 3].map(|leaf| (leaf, Finding::Disputed)));
     }
+
+    #[test]
+    fn an_owner_that_sends_no_clock_has_not_purged_a_tombstone() {
+        let mut first = reply("1", false);
+        first.listed.keys[0].1 = false;
+        first.listed.clock = Some(SliceClock::default());
+        let replies = BTreeMap::from([(NodeId(1), first), (NodeId(2), reply(".", true))]);
+        assert_eq!(Vec::from_iter(Merge::of(&replies, 0).map(|(_, finding)| finding)), [Finding::Disputed]);
+    }
 }
