@@ -57,6 +57,8 @@ planted_bugs! {
     KeepACachedBallot,
     /// A listing returns the values of the first owner, whatever the others have.
     ListValuesOfOneOwner,
+    /// The first read of a watch reports the value of a majority, although another owner has a later one.
+    WatchValuesOfAMajority,
     /// A listing shows a key that one owner has deleted, without a get.
     ListDisputedKeys,
 /// A listing shows the keys of other buckets too.

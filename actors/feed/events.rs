@@ -1,5 +1,6 @@
 //! From changed keys to events: a strict majority get of each key, which must reflect the logged writes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,6 +33,8 @@ pub struct Gets<'a> {
     pub deadline: Moment,
     /// `Settled` or `Outbox`.
     pub part: &'a Part,
+    /// The states on which the members have agreed, and which take no get.
+    pub agreed: &'a BTreeMap<Bytes, Got>,
 }
 
 pub enum States {
@@ -94,13 +97,14 @@ impl Gets<'_> {
     /// Sends the gets of all keys at once, and returns their results in the order of the keys.
     async fn get(&self, keys: &[Changed]) -> Result<Vec<Result<Got, RequestError>>, RequestError> {
         let node = self.shards.node;
-        let credits = Arc::clone(self.credits).acquire_many_owned(keys.len() as u32).await;
+        let unknown = Vec::from_iter(keys.iter().filter(|key| !self.agreed.contains_key(&key.key)));
+        let credits = Arc::clone(self.credits).acquire_many_owned(unknown.len() as u32).await;
         let mut credits = credits.map_err(|_| RequestError::Restarted { node })?;
-        let mut replies = Vec::with_capacity(keys.len());
+        let mut replies = Vec::with_capacity(unknown.len());
         let mut requests = self.shards.requests();
-        for key in keys {
+        for key in unknown {
             let Some(credit) = credits.split(1) else {
-                break;
+                return Err(RequestError::overloaded());
             };
             let (sender, reply) = oneshot::channel();
             requests.push(self.request(ReplyTo::local(node, sender, credit), &key.key, &key.context));
@@ -109,9 +113,12 @@ impl Gets<'_> {
         requests.send();
         let mut states = Vec::with_capacity(keys.len());
         // The last reply tends to arrive last, so this order wakes the task least.
-        for reply in replies.into_iter().rev() {
-            let reply = reply.await.unwrap_or(Err(RequestError::Restarted { node }));
-            states.push(state_of_reply(reply));
+        for key in keys.iter().rev() {
+            if let Some(state) = self.agreed.get(&key.key) {
+                states.push(Ok(state.clone()));
+            } else if let Some(reply) = replies.pop() {
+                states.push(state_of_reply(reply.await.unwrap_or(Err(RequestError::Restarted { node }))));
+            }
         }
         states.reverse();
         Ok(states)

@@ -2,6 +2,7 @@
 
 mod events;
 mod inheritance;
+mod record_scan;
 mod source;
 mod tails;
 pub(crate) mod trim;

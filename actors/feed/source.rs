@@ -1,22 +1,16 @@
-//! Serves this node's change log, and the keys of its records, to the nodes that coordinate watches.
+//! Serves this node's change log to the nodes that coordinate watches.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::coordination::listing::OwnerScan;
 use cartwheel::feed::ChangeLog;
-use cartwheel::feed::block::{self, Arrival};
 use cartwheel::feed::messages::{Changes, ChangesRead, FeedId, Wanted};
-use cartwheel::key::PartitionId;
-use cartwheel::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::RequestError;
-use cartwheel::replica::list_messages::ReplicaList;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Range, RangeRead, SliceId, StoredKey, successor};
-use cartwheel::version::Record;
 
+use super::record_scan::{RecordScan, read_range};
 use crate::background::NodeContext;
 use crate::cluster::AskForBuckets;
 
@@ -47,11 +41,11 @@ pub async fn changes(
         Wanted::Inheritance => reply.known = node.log.read(|log| node.log.inherited.lock().all(log, now)),
         Wanted::Entries { after, bytes, .. } => {
             let mut read = node.log.read(|log| log.read(bucket.id, &after, bytes));
-            let blocks = source.read(read.range.take()).await?;
+            let blocks = read_range(&node, read.range.take()).await?;
             read.reply(blocks, &mut reply);
         }
-        Wanted::Records { partitions, from, until, limit } => {
-            source.records(&partitions, from..until, limit, &mut reply).await?
+        Wanted::Records { partitions, from, until, limit, role } => {
+            RecordScan { node: &node, bucket, keys: from..until, role }.read(&partitions, limit, &mut reply).await?
         }
     }
     // Take the view after the read: cleanup may have dropped a slice meanwhile.
@@ -121,54 +115,8 @@ impl Source<'_> {
             rest: Bytes::new(),
             is_whole: true,
             known: Vec::new(),
+            sums: Vec::new(),
+            records: Vec::new(),
         }
-    }
-
-    async fn read(&self, range: Option<Range>) -> Result<RangeRead, RequestError> {
-        match range.filter(|range| range.from < range.until) {
-            Some(range) => self.node.reader.foreground().read(range).await,
-            None => Ok(RangeRead { entries: Vec::new(), whole: true }),
-        }
-    }
-
-    /// Lists up to `limit` keys for a watch's initial scan, as one block of entries. Tombstones are listed too, since a
-    /// quorum may not have the delete yet.
-    async fn records(
-        &self,
-        partitions: &[u16],
-        keys: std::ops::Range<Bytes>,
-        limit: u32,
-        reply: &mut Changes,
-    ) -> Result<(), RequestError> {
-        let (bucket, keyspace) = (self.bucket.id, self.bucket.keyspace());
-        let mut entries = block::begin(0, 0);
-        let mut limit = limit.clamp(1, LIST_LIMIT_MAX);
-        let mut bytes = 0;
-        for &partition in partitions {
-            let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), keyspace }).await;
-            let list = ReplicaList { bucket, partition, after: Bytes::new(), limit, terms: None };
-            let all = OwnerScan::new(list, keyspace).range(&leaves, self.node.partition_bits());
-            let range = Range { from: all.from.max(keys.start.clone()), until: all.until.min(keys.end.clone()), ..all };
-            let read = self.read(Some(range)).await?;
-            for (key, record) in &read.entries {
-                bytes += record.len();
-                if let Ok(key) = StoredKey::parse(key.clone())
-                    && key.bucket() == bucket
-                {
-                    // The get of a corrupt record repairs it.
-                    let record = if Record::check(record).is_ok() { record.clone() } else { Bytes::new() };
-                    block::append(&mut entries, &key.key(), &record, Arrival::Own, false);
-                    limit -= 1;
-                }
-            }
-            let is_full = !read.whole || bytes > 4 * RANGE_BYTES_MAX;
-            if is_full && let Some((last, _)) = read.entries.last() {
-                reply.rest = successor(last);
-                reply.is_whole = false;
-                break;
-            }
-        }
-        reply.blocks.push((0, 0, entries.into()));
-        Ok(())
     }
 }

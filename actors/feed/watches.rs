@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use cartwheel::coordination::watch_scan;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::feed::messages::{Changes, ChangesRead, Wanted};
 use cartwheel::feed::{Cursor, Excerpts, LogPage, Scope, Skip};
 use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
-use cartwheel::message::client::{Event, EventKind, Part, RequestError, Watch, Watched};
+use cartwheel::message::client::{Event, EventKind, Got, Part, RequestError, Watch, Watched};
 use cartwheel::node::NodeId;
+use cartwheel::time::WallTime;
 use cartwheel::version::ContextSecret;
 use futures::future::join_all;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -46,6 +49,15 @@ struct Request<'a> {
     deadline: Instant,
     /// What the events have of their keys.
     part: Part,
+}
+
+/// The replies of the members to one request.
+struct Gathered<'a> {
+    excerpts: Excerpts<'a>,
+    /// Whether a member was left out since it is not healthy.
+    has_skipped: bool,
+    /// The states of an initial scan that need no get.
+    agreed: BTreeMap<Bytes, Got>,
 }
 
 /// The outcome of reading one member's log.
@@ -161,9 +173,10 @@ impl Request<'_> {
             let _page = self.admit().await?;
             let waiter = self.watches.tails.follow(scope, None);
             let skip = if self.watch.from_now { Skip::IfUnhealthy } else { Skip::IfLastinglySick };
-            let (mut excerpts, has_skipped) = self.excerpts(&waiter, &cursor, Wanted::Ends, &|_| skip).await?;
+            let Gathered { mut excerpts, has_skipped, .. } =
+                self.gather(&waiter, &cursor, Wanted::Ends, &|_| skip).await?;
             if has_skipped && excerpts.check().is_err() {
-                (excerpts, _) = self.excerpts(&waiter, &cursor, Wanted::Ends, &|_| Skip::Never).await?;
+                excerpts = self.gather(&waiter, &cursor, Wanted::Ends, &|_| Skip::Never).await?.excerpts;
             }
             excerpts.check()?;
             excerpts.begin(&mut cursor, !self.watch.from_now);
@@ -205,23 +218,34 @@ impl Request<'_> {
     }
 
     /// The log pages of the members that are up: from the cached tails if possible, and otherwise from the members.
-    /// Also returns whether a member was skipped.
-    async fn excerpts<'a>(
+    async fn gather<'a>(
         &self,
         waiter: &'a Waiter,
         cursor: &Cursor,
-        wanted: Wanted,
+        mut wanted: Wanted,
         skip: &(dyn Fn(NodeId) -> Skip + Sync),
-    ) -> Result<(Excerpts<'a>, bool), RequestError> {
-        let scope = &waiter.scope;
+    ) -> Result<Gathered<'a>, RequestError> {
+        let (Watches { node, tails, secret, .. }, scope) = (self.watches, &waiter.scope);
         let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
-        let cached = self.watches.tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
+        let mut members = tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
+        let (mut has_skipped, mut first_page) = (false, None);
+        let ranking = node.shards.monitor.ranking.current();
+        let is_healthy = |owner| ranking.is_healthy(owner) && members.iter().any(|(member, _)| *member == owner);
+        if let Some((first, request)) = watch_scan::first_request(scope, &wanted, node.node, is_healthy) {
+            members.retain(|(member, _)| *member != first);
+            let read = ChangesRead { feed: scope.feed, wanted: request };
+            let fetched = self.fetch(first, None, &read, skip(first)).await;
+            has_skipped = matches!(fetched, Fetched::Skipped);
+            if let Fetched::Reply(reply) = fetched {
+                wanted = watch_scan::confirmation(scope, wanted, &reply);
+                first_page = Some((first, LogPage::of(reply, scope, cursor)?));
+            }
+        }
         let read = &ChangesRead { feed: scope.feed, wanted };
-        let fetches = cached
+        let fetches = members
             .into_iter()
             .map(async |(member, cached)| (member, self.fetch(member, cached, read, skip(member)).await));
         let mut by_member = BTreeMap::new();
-        let mut has_skipped = false;
         for (member, fetched) in join_all(fetches).await {
             let log_page = match fetched {
                 Fetched::Cached(log_page) => log_page,
@@ -234,8 +258,15 @@ impl Request<'_> {
             };
             by_member.insert(member, log_page);
         }
-        let ranking = self.watches.node.shards.monitor.ranking.current();
-        Ok((Excerpts { scope, by_member, ranking, now: self.now()?, grace: self.grace() }, has_skipped))
+        let mut agreed = BTreeMap::new();
+        if let Some((first, log_page)) = first_page {
+            let now = node.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
+            agreed = watch_scan::complete(scope, (first, &log_page), &mut by_member, now, secret);
+            by_member.insert(first, log_page);
+        }
+        let ranking = node.shards.monitor.ranking.current();
+        let excerpts = Excerpts { scope, by_member, ranking, now: self.now()?, grace: self.grace() };
+        Ok(Gathered { excerpts, has_skipped, agreed })
     }
 
     async fn fetch(&self, member: NodeId, cached: Option<LogPage>, read: &ChangesRead, skip: Skip) -> Fetched {
@@ -260,10 +291,10 @@ impl Request<'_> {
     /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
     /// a page, since a get may return a newer state than the log pages have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
-        let (mut ends, has_skipped) =
-            self.excerpts(waiter, cursor, cursor.wanted_proof(), &|_| Skip::IfUnhealthy).await?;
+        let Gathered { excerpts: mut ends, has_skipped, .. } =
+            self.gather(waiter, cursor, cursor.wanted_proof(), &|_| Skip::IfUnhealthy).await?;
         if has_skipped && (ends.check().is_err() || ends.prove(cursor).is_err()) {
-            (ends, _) = self.excerpts(waiter, cursor, cursor.wanted_proof(), &|_| Skip::Never).await?;
+            ends = self.gather(waiter, cursor, cursor.wanted_proof(), &|_| Skip::Never).await?.excerpts;
         }
         ends.check()?;
         ends.prove(cursor)?;
@@ -281,17 +312,18 @@ impl Request<'_> {
         let scope = &waiter.scope;
         let (now, grace) = (node.cluster_clock.feed_time().seconds, self.grace());
         let skip = |member| cursor.skip(member, scope, now, grace);
-        let (mut excerpts, mut has_skipped) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), &skip).await?;
+        let mut gathered = self.gather(waiter, cursor, cursor.wanted(scope, limit), &skip).await?;
         loop {
-            if has_skipped && excerpts.check().is_err() {
-                (excerpts, has_skipped) =
-                    self.excerpts(waiter, cursor, cursor.wanted(scope, limit), &|_| Skip::Never).await?;
+            if gathered.has_skipped && gathered.excerpts.check().is_err() {
+                gathered = self.gather(waiter, cursor, cursor.wanted(scope, limit), &|_| Skip::Never).await?;
             }
+            let Gathered { excerpts, agreed, .. } = &mut gathered;
             excerpts.check()?;
             let mut page = excerpts.page(cursor, limit, may_wait);
             let deadline = node.now().after(self.step_timeout());
             let held = self.account.hold(0);
-            let gets = Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline, part: &self.part };
+            let gets =
+                Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline, part: &self.part, agreed };
             match gets.states(&page.changed).await? {
                 States::Unreplicated(sources) => excerpts.by_member.retain(|member, _| !sources.contains(member)),
                 States::Read(states) => {

@@ -48,6 +48,7 @@ mod slab;
 mod step;
 pub mod transaction;
 
+pub mod watch_scan;
 mod write;
 
 pub use handoff::{Known, Missed};

@@ -3,6 +3,8 @@
 //! A member begins a new log at each start, so its reply may span several logs, oldest first. Entries come in *blocks*.
 //! A block that has outlived the retention is *trimmed*: only the time at which it was written is left.
 
+use bytes::Bytes;
+
 use super::block::{self, Entry, EntryPosition};
 use super::cursor::{Cursor, stale};
 use super::scope::Scope;
@@ -55,6 +57,28 @@ impl LogPage {
         Ok(Self { reply, entries })
     }
 
+    /// The member's reply, without its blocks.
+    pub fn reply(&self) -> &Changes {
+        &self.reply
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.entries.iter().map(|entry| &entry.key)
+    }
+
+    /// Completes a page of the initial scan that confirms another: takes the entries that its reply has confirmed, and
+    /// ends no later.
+    pub fn adopt(&mut self, first: &Self, has_confirmed: impl Fn(&Changes, &Bytes) -> bool) {
+        for entry in &first.entries {
+            if has_confirmed(&self.reply, &entry.key) {
+                self.entries.push(entry.clone());
+            }
+        }
+        if !first.reply.is_whole && (self.reply.is_whole || first.reply.rest < self.reply.rest) {
+            (self.reply.is_whole, self.reply.rest) = (false, first.reply.rest.clone());
+        }
+    }
+
     /// Marks this member's logs as read in `cursor`, up to but excluding `self.entries[first_unread]`. If there is no
     /// such entry, all logs of the reply are marked as read to their ends. `now` is in seconds since 1970.
     pub(super) fn advance(&self, cursor: &mut Cursor, first_unread: usize, now: u32) {
@@ -99,9 +123,6 @@ impl LogPage {
 
 #[cfg(test)]
 mod tests {
-
-    use bytes::Bytes;
-
     use super::*;
     use crate::feed::messages::LogEnd;
     use crate::version::LogId;
@@ -125,6 +146,8 @@ mod tests {
             rest: Bytes::new(),
             is_whole: true,
             known: Vec::new(),
+            sums: Vec::new(),
+            records: Vec::new(),
         };
         LogPage::of(reply, &scope, &cursor).is_ok()
     }

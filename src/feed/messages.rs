@@ -32,11 +32,31 @@ pub enum Wanted {
     /// About `bytes` of the entries after these positions. The node waits up to `wait_ms` for an entry.
     Entries { after: Vec<(LogId, u64)>, bytes: u32, wait_ms: u32 },
     /// An entry for each of the first `limit` records of these partitions, from the stored key `from` up to `until`.
-    Records { partitions: Vec<u16>, from: Bytes, until: Bytes, limit: u32 },
+    Records {
+        partitions: Vec<u16>,
+        from: Bytes,
+        until: Bytes,
+        limit: u32,
+        /// Needs cluster version 4. Without a role, the member reads alone.
+        #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+        role: Option<ScanRole>,
+    },
     /// As `Ends`, and how far these logs of any stores are known to have reached.
     Proof(Vec<LogId>),
     /// All log ends that the node knows: its own last ones, and the inherited ones.
     Inheritance,
+}
+
+/// Merkle leaves in ascending order: the partition, the number of the leaf, and its sum.
+pub type PartitionSums = Vec<(u16, u16, u64)>;
+
+/// A member's part in a page of the initial scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScanRole {
+    /// The member adds the sums of the leaves that it has read, and some of the records.
+    First,
+    /// The member reads only the leaves that lack these sums of the first member.
+    Confirms(PartitionSums),
 }
 
 /// A node's part of a page.
@@ -59,6 +79,12 @@ pub struct Changes {
     pub is_whole: bool,
     /// The log ends for [`Wanted::Proof`] or [`Wanted::Inheritance`].
     pub known: Vec<KnownEnd>,
+    /// The sums of the first member; or those of them that a confirming member has too, and whose keys it leaves out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub sums: PartitionSums,
+    /// Keys with their committed records, from the first member. Registers take a get, since a sum proves no vote.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub records: Vec<(Bytes, Bytes)>,
 }
 
 /// A position that a change log has reached, in the history that the cluster has now.

@@ -161,6 +161,8 @@ mod tests {
             rest: Bytes::new(),
             is_whole: true,
             known: ends,
+            sums: Vec::new(),
+            records: Vec::new(),
         };
         let by_member =
             up.iter().map(|node| (NodeId(*node), LogPage { reply: reply.clone(), entries: Vec::new() })).collect();

@@ -126,9 +126,15 @@ impl Scope {
         let limit = if self.keys.prefix.is_empty() { limit as u32 + 1 } else { u32::MAX };
         let wanted = if self.keys.is_key {
             let key = self.stored(&self.keys.prefix);
-            Wanted::Records { partitions, until: successor(&key), from: key, limit }
+            Wanted::Records { partitions, until: successor(&key), from: key, limit, role: None }
         } else {
-            Wanted::Records { partitions, from: from.clone(), until: Bytes::from_static(AFTER_ALL_KEYS), limit }
+            Wanted::Records {
+                partitions,
+                from: from.clone(),
+                until: Bytes::from_static(AFTER_ALL_KEYS),
+                limit,
+                role: None,
+            }
         };
         ScanStep { wanted, rest }
     }
@@ -137,7 +143,7 @@ impl Scope {
 #[cfg(test)]
 impl Scope {
     /// A watch of a whole bucket with a retention of 60 s, in a cluster of the nodes 1 to `members`.
-    pub(super) fn example(members: u64) -> Self {
+    pub(crate) fn example(members: u64) -> Self {
         use crate::node::NodeId;
         use crate::ring::layout::{Layout, LayoutMember};
 

@@ -188,6 +188,8 @@ mod tests {
             rest: Bytes::new(),
             is_whole: true,
             known: Vec::new(),
+            sums: Vec::new(),
+            records: Vec::new(),
         };
         let mut tail = Tail::after(reply());
         tail.extend(reply(), 0, 1 << 20);

@@ -254,6 +254,8 @@ mod tests {
             rest: Bytes::new(),
             is_whole: true,
             known: Vec::new(),
+            sums: Vec::new(),
+            records: Vec::new(),
         })
     }
 

@@ -82,3 +82,8 @@ fn a_vote_that_a_rewrite_chooses_is_reported_without_the_log_of_its_proposer() {
 fn a_reader_hears_of_an_expiry_although_the_clock_of_its_node_lags() {
     assert_clean(feeds::expiry_read_by_a_lagging_clock);
 }
+
+#[test]
+fn a_first_read_shows_the_writes_that_only_some_owners_have() {
+    assert_clean(feeds::first_read_of_diverged_owners);
+}

@@ -1,7 +1,7 @@
 //! Watches, reads of change logs, and histories.
 
 use bytes::Bytes;
-use cartwheel::feed::messages::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, Wanted};
+use cartwheel::feed::messages::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, ScanRole, Wanted};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketUpdate};
 use cartwheel::message::client::{
@@ -70,17 +70,22 @@ fn logs() -> Vec<Example> {
         rest: Bytes::new(),
         is_whole: true,
         known: vec![KnownEnd { id: LogId(7), last: 512, told: 1_700_000_000 }],
+        sums: Vec::new(),
+        records: Vec::new(),
     };
+    let first = Changes { sums: vec![(0, 3, 77)], records: vec![("a".into(), "record".into())], ..changes.clone() };
+    let records =
+        |role| read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into(), limit: 100, role });
     vec![
         request("the ends", read(Wanted::Ends)),
         request("entries", read(Wanted::Entries { after: vec![(LogId(8), 256)], bytes: 4096, wait_ms: 1000 })),
-        request(
-            "records",
-            read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into(), limit: 100 }),
-        ),
+        request("records", records(None)),
         request("the proof of a cursor", read(Wanted::Proof(vec![LogId(7), LogId(8)]))),
         request("the inheritance", read(Wanted::Inheritance)),
         reply::<ChangesRead>("a log that a crash has ended", changes),
+        request("the first read of records", records(Some(ScanRole::First))),
+        request("the confirmation of records", records(Some(ScanRole::Confirms(vec![(0, 3, 77)])))),
+        reply::<ChangesRead>("the first read of records", first),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Cursors of change feeds across lost disks, layout changes, rollbacks and time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -479,4 +479,54 @@ pub fn expiry_read_by_a_lagging_clock(seed: u64) -> Simulation {
             .at(secs(12), Fault::Machine(node, MachineFault::SetClockRight));
     }
     simulation
+}
+
+/// Each side of a partition replaces some keys, and nothing repairs them. A new watch at each side reads all keys.
+pub fn first_read_of_diverged_owners(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let clients = [client_of(&cluster, &[1]).await, client_of(&cluster, &[3]).await];
+        let (names, mut contexts) = (["first", "second"], Vec::new());
+        cluster.until(secs(1)).await;
+        // A watch repairs the keys that it gets, so each has a bucket of its own.
+        for name in names {
+            let policy = BucketPolicy { name: name.into(), ..BucketPolicy::default_bucket(3) };
+            clients[0].create_bucket(BucketPolicy { feed_retention_ms: 600_000, ..policy }).await?;
+            for key in 0..12 {
+                let bucket = clients[0].bucket(name);
+                bucket.put(format!("{key:02}"), "old").w(3).await?;
+                contexts.push((name, key, bucket.get(format!("{key:02}")).await?.context));
+            }
+        }
+        cluster.until(secs(9)).await;
+        for (name, key, context) in contexts.into_iter().filter(|(_, key, _)| *key < 8) {
+            clients[key % 2].bucket(name).put(format!("{key:02}"), "new").context(context).w(1).await?;
+        }
+        cluster.until(secs(18)).await;
+        let expected = Vec::from_iter((0..12).map(|key| if key < 8 { "new" } else { "old" }));
+        for (client, name) in clients.iter().zip(names) {
+            let (mut watch, mut values) = (client.bucket(name).watch().limit(5), BTreeMap::new());
+            loop {
+                let changes = watch.next().await?;
+                for event in changes.events {
+                    values.insert(event.key, event.object.values[0].bytes.clone());
+                }
+                if changes.is_caught_up {
+                    break;
+                }
+            }
+            if !values.values().eq(&expected) {
+                cluster.fail(format!("the watch of {name} has read {values:?}"));
+            }
+        }
+        Ok(())
+    };
+    let away = links(&[3], &[1, 2]);
+    Simulation::from_seed(seed)
+        .configure(|config| {
+            super::without_repair(config);
+            config.ring.partitions = 4;
+        })
+        .client("reader", reader)
+        .at(secs(6), Fault::Cut(away.clone()))
+        .at(secs(12), Fault::Mend(away))
 }

@@ -150,6 +150,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CollideRequestIds, With(&[])),
     (PlantedBug::KeepACachedBallot, In(cases::cached_ballots::read_at_a_stale_owner)),
     (PlantedBug::ConfirmOtherSums, In(cases::listings::after_missed_deletes)),
+    (PlantedBug::ConfirmOtherSums, In(cases::feeds::first_read_of_diverged_owners)),
+    (PlantedBug::WatchValuesOfAMajority, In(cases::feeds::first_read_of_diverged_owners)),
     (PlantedBug::ListValuesOfOneOwner, In(cases::listings::after_missed_deletes)),
     (PlantedBug::ListDisputedKeys, In(cases::listings::after_missed_deletes)),
     (PlantedBug::ListOneOwner, In(cases::listings::with_stale_owner)),
