@@ -1,6 +1,7 @@
 //! Serves the keys of this node's records for the initial scan of a watch.
 
 use bytes::Bytes;
+use cartwheel::anti_entropy::merkle::leaf_of;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::listing::OwnerScan;
 use cartwheel::coordination::watch_scan::list_of;
@@ -42,8 +43,13 @@ impl RecordScan<'_> {
                 if let Ok(key) = StoredKey::parse(stored.clone())
                     && key.bucket() == self.bucket.id
                 {
-                    // The get of a corrupt record repairs it.
-                    let record = if Record::check(record).is_ok() { record.clone() } else { Bytes::new() };
+                    let mut record = record.clone();
+                    if Record::check(&record).is_err() {
+                        // The get of a corrupt record repairs it, with the outlines of the members that read its leaf.
+                        record = Bytes::new();
+                        let leaf = leaf_of(key.hash(), self.node.partition_bits());
+                        listed.sums.retain(|(own, _)| *own != leaf);
+                    }
                     block::append(&mut entries, &key.key(), &record, Arrival::Own, false);
                     limit -= 1;
                     if list.is_to_first() && list.wants_values() && bytes <= RANGE_BYTES_MAX {

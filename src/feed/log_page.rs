@@ -17,7 +17,7 @@ use crate::version::FeedDot;
 pub struct LogPage {
     /// The member's reply, without its blocks.
     pub(super) reply: Changes,
-    /// The entries of the watched keys after the cursor, in the order of their positions.
+    /// The entries of the watched keys after the cursor. Those of a log are in the order of their positions.
     pub(super) entries: Vec<Entry>,
 }
 
@@ -67,7 +67,7 @@ impl LogPage {
     }
 
     /// Completes a page of the initial scan that confirms another: takes the entries that its reply has confirmed, and
-    /// ends no later.
+    /// ends no later than the other.
     pub fn adopt(&mut self, first: &Self, has_confirmed: impl Fn(&Changes, &Bytes) -> bool) {
         for entry in &first.entries {
             if has_confirmed(&self.reply, &entry.key) {
