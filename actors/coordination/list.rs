@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::coordination::listing::{
-    Dispute, IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, Presence, ScanPage, settle,
+    Dispute, Disputes, IndexWalk, ListedPage, Listing, ListingStep, NotListed, OwnerScan, Presence, ScanPage, settle,
 };
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::failpoints::{self, PlantedBug};
@@ -34,10 +34,6 @@ use crate::cluster::{KnownBuckets, SyncBuckets};
 use crate::gossip::ClusterClock;
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
 use crate::shard::ShardDispatcher;
-
-/// The most gets at a time for keys that some owner has deleted, and the most bytes that their values may have.
-const DISPUTED_AT_ONCE: usize = 64;
-const DISPUTED_BYTES: usize = 16 << 20;
 
 /// The most scans at a time below the common prefixes that some owner lacks.
 const PREFIXES_AT_ONCE: usize = 4;
@@ -167,8 +163,7 @@ impl Listings {
             return vec![Presence::Live; disputed.len()];
         }
         let mut checked = Vec::with_capacity(disputed.len());
-        let at_once = (DISPUTED_BYTES / (bucket.value_len_max as usize).max(1)).clamp(1, DISPUTED_AT_ONCE);
-        for some in disputed.chunks(at_once) {
+        for some in disputed.chunks(Disputes::gets_at_once(bucket)) {
             let gets = self.get_each(bucket, some.iter().map(|key| key.name.clone()).collect(), deadline);
             let Ok(replies) = tokio::time::timeout(deadline.since(self.clock.now()), gets).await else {
                 break;

@@ -4,10 +4,16 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::bucket::Bucket;
 use crate::message::client::{Got, RequestError, Scanned};
 
-/// A page ends with this many disputed keys or common prefixes, so that their checks fit the time of its request.
-const KEYS_MAX: usize = 256;
+/// The most gets at a time for disputed keys, and the most bytes that their values may have.
+const GETS_AT_ONCE: usize = 64;
+const GET_BYTES: usize = 16 << 20;
+
+/// A page ends at the disputed keys of this many rounds of gets, or at this many disputed prefixes, so that their checks
+/// seldom outlast the request.
+const ROUNDS_MAX: usize = 8;
 const PREFIXES_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,8 +23,12 @@ pub struct Disputes {
 }
 
 impl Disputes {
-    pub(super) fn is_full(&self) -> bool {
-        self.keys.len() >= KEYS_MAX || self.prefixes.len() >= PREFIXES_MAX
+    pub fn gets_at_once(bucket: &Bucket) -> usize {
+        (GET_BYTES / (bucket.value_len_max as usize).max(1)).clamp(1, GETS_AT_ONCE)
+    }
+
+    pub(super) fn is_full(&self, bucket: &Bucket) -> bool {
+        self.keys.len() >= ROUNDS_MAX * Self::gets_at_once(bucket) || self.prefixes.len() >= PREFIXES_MAX
     }
 }
 
@@ -42,7 +52,7 @@ impl Presence {
     pub fn of_key(reply: &Result<Got, RequestError>) -> Self {
         match reply {
             Ok(got) if got.values.is_empty() => Self::Deleted,
-            Ok(_) => Self::Live,
+            Ok(_) | Err(RequestError::RecordTooLarge { .. }) => Self::Live,
             Err(_) => Self::Unknown,
         }
     }

@@ -36,8 +36,8 @@ impl ListedPage {
     }
 
     /// The further keys that the page is likely to have room for; zero once it is full.
-    pub(super) fn room(&self, limit: usize) -> usize {
-        if self.disputes.is_full() {
+    pub(super) fn room(&self, bucket: &Bucket, limit: usize) -> usize {
+        if self.disputes.is_full(bucket) {
             return 0;
         }
         let keys = limit - self.keys.len();

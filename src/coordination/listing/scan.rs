@@ -148,7 +148,7 @@ impl ScanPage {
         all.sort_by(|one, other| if reverse { other.cmp(one) } else { one.cmp(other) });
         let (mut disputes, mut last, mut is_cut) = (Disputes::default(), None, false);
         for same in all.chunk_by(|one, next| one == next) {
-            is_cut = page.keys.len() + page.prefixes.len() == limit || disputes.is_full();
+            is_cut = page.keys.len() + page.prefixes.len() == limit || disputes.is_full(&self.bucket);
             if is_cut {
                 break;
             }

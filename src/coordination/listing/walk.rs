@@ -271,7 +271,7 @@ impl Listing {
     }
 
     fn wanted(&self) -> usize {
-        self.page.room(self.limit)
+        self.page.room(&self.bucket, self.limit)
     }
 
     /// The error for a page that could not read a single range.

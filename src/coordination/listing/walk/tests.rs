@@ -126,7 +126,7 @@ fn begin(ring: &Arc<Ring>, cursor: Bytes, limit: u32) -> Result<Listing, Request
 }
 
 #[test]
-fn a_page_has_no_more_disputed_keys_than_it_can_check() {
+fn a_page_ends_at_the_disputed_keys_of_a_few_rounds_of_gets() {
     let mut owners = Owners::new();
     for key in 0..600 {
         owners.put(&format!("{key}"), &[1], true);
@@ -134,7 +134,7 @@ fn a_page_has_no_more_disputed_keys_than_it_can_check() {
     }
     owners.away.push(NodeId(3));
     owners.looks = 1000;
-    assert_eq!(owners.page(Bytes::new(), 1000).keys.len(), 256);
+    assert_eq!(owners.page(Bytes::new(), 1000).keys.len(), 128);
     assert_eq!(owners.all(1000).len(), 600);
 }
 
