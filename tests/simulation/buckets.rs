@@ -194,6 +194,11 @@ fn a_request_follows_its_key_to_another_shard_after_a_truncation() {
 }
 
 #[test]
+fn a_closed_history_has_a_committed_transaction_that_nobody_has_resolved() {
+    crate::seeds::assert_clean(crate::cases::transactions::closing_beside_intents);
+}
+
+#[test]
 fn a_closed_cut_of_a_history_has_whole_transactions_and_never_changes_under_wrong_clocks() {
     crate::seeds::assert_clean(crate::cases::histories::closed_by_wrong_clocks);
 }

@@ -12,7 +12,7 @@ use cartwheel::coordination::transaction::{Committed, Compared, KeyStep, Plan, S
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{
-    ItemAction, ItemCondition, Operation, Put, QuorumOptions, RequestError, TransactItem,
+    HistoryClose, ItemAction, ItemCondition, Operation, Put, QuorumOptions, RequestError, TransactItem,
 };
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::message::{decode_value, encode};
@@ -35,6 +35,10 @@ struct Stage {
     records: BucketId,
 }
 
+fn bank(replicas: u8) -> Bucket {
+    Bucket { name: BANK.to_owned(), conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(replicas) }
+}
+
 fn add(key: &str) -> TransactItem {
     let action = ItemAction::Increment { delta: 1, bound: None };
     TransactItem { bucket: BANK.to_owned(), key: Bytes::from(key.to_owned()), condition: None, action, expiry: None }
@@ -46,10 +50,12 @@ fn check_absent(key: &str) -> TransactItem {
 
 impl Stage {
     async fn new(cluster: Cluster, replicas: u8) -> Result<Self, Error> {
-        let client = cluster.client().await.unrecorded().clone();
+        Self::with_policy(cluster, bank(replicas)).await
+    }
+
+    async fn with_policy(cluster: Cluster, policy: Bucket) -> Result<Self, Error> {
+        let (client, replicas) = (cluster.client().await.unrecorded().clone(), policy.n);
         cluster.until(secs(3)).await;
-        let policy =
-            Bucket { name: BANK.to_owned(), conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(replicas) };
         let bank = client.create_bucket(policy).await?;
         let records = client.create_bucket(Bucket::of_transactions(Keyspace(replicas))).await?;
         cluster.sleep(secs(1)).await;
@@ -341,6 +347,26 @@ pub fn stuck_intent(seed: u64) -> Simulation {
     cluster(seed)
         .step(millis(8))
         .client("coordinator", async |cluster| Stage::new(cluster, 3).await?.stuck_intent().await)
+}
+
+/// A coordinator commits a transaction and resolves none of its keys. The history is then closed.
+pub fn closing_beside_intents(seed: u64) -> Simulation {
+    let coordinator = async |cluster: Cluster| -> ClientResult {
+        let stage =
+            Stage::with_policy(cluster, Bucket { history_ms: 3_600_000, ..bank(3) }.with_first_history()).await?;
+        let (mut own, _) = stage.prepared(vec![add("a"), add("b")]).await?;
+        // Only nodes read the floor of a history, which no closing has raised yet.
+        own.advance(vec![Ok(StepReply::Floor(0))]);
+        assert!(stage.commits(&mut own).await?);
+        let closed = stage.client.ask(&HistoryClose { buckets: vec![BANK.to_owned()], backed_up_ms: 0 }).await?;
+        let mut changes = stage.client.bucket(BANK).history().next().await?.changes;
+        changes.retain(|change| change.position.0 < closed.histories[0].end);
+        if changes.len() != 2 {
+            stage.cluster.fail(format!("the closed history has only {changes:?} of a committed transaction"));
+        }
+        Ok(())
+    };
+    cluster(seed).client("coordinator", coordinator)
 }
 
 /// While the clock of a single node is two hours ahead, coordinators abandon a commit, a prepare and a key lock. No

@@ -183,7 +183,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
         PlantedBug::DrainAnUnchosenWrite,
         Only(&[History, NewestVersion, Fault(Hold), Fault(CrashOne), Fault(Cut), Fault(Halves)]),
     ),
-    (PlantedBug::ReadPastAnIntent, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::ReadPastAnIntent, In(cases::transactions::closing_beside_intents)),
     (PlantedBug::SkipTheAnnouncement, In(cases::histories::turned_on_without_a_member)),
     (PlantedBug::TakeTheInstantBeforeTheCopy, In(cases::histories::backed_up_beside_writes)),
     (PlantedBug::ExpireWithoutAChange, Only(&[History, NewestVersion, Registers, Expiry])),
