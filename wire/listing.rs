@@ -9,8 +9,8 @@ pub enum CursorError {
     /// Too few bytes for a cursor.
     #[error("{len} bytes are too few; a cursor has at least {len_min}")]
     TooShort { len: u64, len_min: u64 },
-    /// The cursor was changed, or comes from another cluster or another kind of listing.
-    #[error("it is damaged, or comes from another kind of listing")]
+    /// The cursor was changed, or comes from another cluster.
+    #[error("it is damaged or does not come from a listing")]
     Damaged,
     /// The cursor belongs to another bucket.
     #[error("it belongs to bucket id {}, not to bucket id {}", .found.0, .wanted.0)]
