@@ -61,6 +61,10 @@ struct Fetched {
 impl Importer<'_> {
     pub async fn run(mut self) -> Result<(), Failure> {
         let role = self.server.role().await?;
+        for library in 1..=self.server.libraries().await? {
+            let advice = "`FUNCTION LIST` shows it; rewrite it as scripts for `EVAL`";
+            self.report.leave_out(format!("library {library}").as_bytes(), Reason::Functions, advice);
+        }
         let mut cursor = 0;
         loop {
             let scan = |pipeline: &mut Pipeline| _ = pipeline.cmd("SCAN").arg(cursor).arg("COUNT").arg(SCAN_COUNT);

@@ -23,6 +23,7 @@ pub enum Reason {
     NotLinearizable,
     Malformed,
     Changing,
+    Functions,
     /// The only reason that leaves a copy complete, because the source lacks the key too.
     Gone,
 }
@@ -37,6 +38,7 @@ impl Reason {
             Self::NotLinearizable => "collection, which needs a linearizable bucket",
             Self::Malformed => "malformed collection",
             Self::Changing => "changed during each try to read it",
+            Self::Functions => "library of functions",
             Self::Gone => "deleted or expired during the copy",
         }
     }
@@ -92,7 +94,8 @@ impl Summary {
             text += "; stopped before the end";
         }
         for (reason, left_out) in &self.reasons {
-            text += &format!("\n{}: {}", reason.heading(), output::counted(left_out.keys, "key"));
+            let unit = if *reason == Reason::Functions { "item" } else { "key" };
+            text += &format!("\n{}: {}", reason.heading(), output::counted(left_out.keys, unit));
             for named in &left_out.named {
                 text += &format!("\n  \"{}\": {}", named.name, named.reason);
             }

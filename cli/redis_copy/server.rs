@@ -142,6 +142,13 @@ impl Server {
         count.parse().map_err(|_| CopyError::BadReply { command: "INFO" })
     }
 
+    /// The libraries of functions that the server has, which all its databases share.
+    pub async fn libraries(&mut self) -> Result<u64, CopyError> {
+        let info = self.info("memory").await?;
+        let Some(count) = field(&info, "number_of_libraries") else { return Ok(0) };
+        count.parse().map_err(|_| CopyError::BadReply { command: "INFO" })
+    }
+
     async fn info(&mut self, section: &str) -> Result<String, CopyError> {
         let mut replies = self.query(|pipeline| _ = pipeline.cmd("INFO").arg(section)).await?;
         parse("INFO", replies.next())

@@ -192,6 +192,16 @@ def test_an_import_counts_and_names_what_it_leaves_out(node, valkey):
     assert done.returncode == 0 and "unsupported type: 12 keys" in done.stdout and "and 2 more" in done.stdout
 
 
+def test_an_import_says_that_it_leaves_out_functions(node, valkey):
+    library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
+    valkey("SET kept 1", ["FUNCTION", "LOAD", library])
+    try:
+        summary = copy(node, "import", valkey.url(), code=3)
+    finally:
+        valkey("FUNCTION FLUSH")
+    assert (summary["transferred"], counts(summary)) == (1, {"functions": 1})
+
+
 def test_an_import_copies_and_names_the_keys_that_no_command_can_use(node, valkey):
     keys = fill(valkey, WRITES) | {b"board": "zset", b"window": "zset"}
     valkey("ZADD board 10 ada 2500 bob", "ZADD window 1790000000000 first 1790000000250 second")
