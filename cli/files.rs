@@ -8,9 +8,9 @@ use std::path::Path;
 /// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
 
-/// The text of a file or a stream in UTF-8, without its byte order mark.
+/// The text of a file or a stream in UTF-8, without its byte order mark. Invalid UTF-8 stays as it is, to be refused.
 pub fn decoded(source: impl Read) -> impl BufRead {
-    BufReader::new(encoding_rs_io::DecodeReaderBytes::new(source))
+    BufReader::new(encoding_rs_io::DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source))
 }
 
 pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {

@@ -86,7 +86,7 @@ mod tests {
         for path in [
             "--resume=[Record the progress in this journal file, and resume from there]:FILE:_files'",
             "--data=[Data directory of the cluster]:DIR:_files -/'",
-            ":path -- Directory, file of JSON lines, or `-` for JSON lines on standard input:_files'",
+            ":path -- File, directory, or `-` for standard input:_files'",
             ":file -- Configuration file:_files'",
         ] {
             assert!(script.contains(path), "{path}");

@@ -17,7 +17,7 @@ use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, ItemValue, Named, Outcome, Place, Placed, Progress,
-    STANDARD_STREAM, Shape, Sink, Summary,
+    STANDARD_STREAM, Shape, Sink, Summary, Syntax, plain_export,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
@@ -39,6 +39,11 @@ pub struct Export {
     /// for a name without an extension]
     #[arg(long, value_enum)]
     format: Option<Shape>,
+    /// Write each item, or each value that is a JSON object, as a line of plain JSON without its key
+    ///
+    /// DuckDB and jq read such lines as they are. Other values are skipped and named, and the exit code is 3.
+    #[arg(long, conflicts_with = "format")]
+    plain: bool,
     /// Number of requests in flight
     #[arg(long, value_name = "NUMBER", default_value_t = CONCURRENCY,
           value_parser = whole_number::between::<u16>(1, CONCURRENCY_MAX))]
@@ -60,6 +65,9 @@ fn looks_like_a_file(path: &Path) -> bool {
 impl Export {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         self.shape().check(&self.path)?;
+        if self.plain && Syntax::by_name(&self.path) == Syntax::Csv {
+            return Err(UsageError::ExportOfCsv.into());
+        }
         let (summary, complete) = connection::block_on(self.export(target))?;
         if self.is_to_stream() {
             // The summary goes to standard error, because standard output holds the export.
@@ -128,7 +136,7 @@ impl Export {
             }
             let got = batches.read(bucket, unknown).buffer_unordered(self.concurrency.into()).flatten();
             let read = stream::iter(known).chain(got);
-            let placed = read.map(|read| placed(place.clone(), policy, read));
+            let placed = read.map(|read| self.placed(place.clone(), policy, read));
             let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {
@@ -138,8 +146,35 @@ impl Export {
         Ok(incomplete)
     }
 
+    /// Writes the file of a key, or prepares its JSON lines. `Err` is the outcome of a key that has failed or is gone.
+    async fn placed(&self, place: Place, policy: &Policy, (key, object): Read) -> Result<Placed, Outcome> {
+        let name = output::readable(&key);
+        let object = match object {
+            Ok(object) if object.from_fallbacks => {
+                return Err(Outcome::Failed(Named::new(name, "no owner of the key has replied")));
+            }
+            Ok(object) if object.is_absent() => return Err(Outcome::Gone),
+            Ok(object) => object,
+            Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
+        };
+        if self.plain {
+            let line = plain_export::line_of(policy.table.as_deref(), &object.values);
+            return line.map(Placed::of_line).map_err(|cause| Outcome::Skipped(Named::new(name, cause)));
+        }
+        if policy.table.is_some()
+            && let [item] = &object.values[..]
+        {
+            return Ok(Placed::of_table(&item.bytes));
+        }
+        let has_ttl = policy.ttl_ms > 0;
+        let values =
+            object.values.into_iter().map(|value| ItemValue::from(value).without_default_expiry(has_ttl)).collect();
+        let placed = place.put(Item { name: name.clone(), key, values }).await;
+        placed.map_err(|cause| Outcome::Failed(Named::new(name, cause)))
+    }
+
     fn shape(&self) -> Shape {
-        self.format.unwrap_or_else(|| Shape::by_name(&self.path))
+        if self.plain { Shape::Jsonl } else { self.format.unwrap_or_else(|| Shape::by_name(&self.path)) }
     }
 
     fn broken(&self, cause: io::Error) -> Failure {
@@ -187,29 +222,6 @@ impl Batches {
 }
 
 type Read = (Bytes, Result<Object, Error>);
-
-/// Writes the file of a key, or prepares its JSON lines. `Err` is the outcome of a key that has failed or is gone.
-async fn placed(place: Place, policy: &Policy, (key, object): Read) -> Result<Placed, Outcome> {
-    let name = output::readable(&key);
-    let object = match object {
-        Ok(object) if object.from_fallbacks => {
-            return Err(Outcome::Failed(Named::new(name, "no owner of the key has replied")));
-        }
-        Ok(object) if object.is_absent() => return Err(Outcome::Gone),
-        Ok(object) => object,
-        Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
-    };
-    if policy.table.is_some()
-        && let [item] = &object.values[..]
-    {
-        return Ok(Placed::of_table(&item.bytes));
-    }
-    let has_ttl = policy.ttl_ms > 0;
-    let values =
-        object.values.into_iter().map(|value| ItemValue::from(value).without_default_expiry(has_ttl)).collect();
-    let placed = place.put(Item { name: name.clone(), key, values }).await;
-    placed.map_err(|cause| Outcome::Failed(Named::new(name, cause)))
-}
 
 /// Writes the remaining lines of a page. Returns whether to continue with the next page.
 async fn write_page(

@@ -2,26 +2,34 @@
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::{fs, io};
 
+use cartwheel::bucket::{Bucket as Policy, ValueType};
 use cartwheel_client::Client;
-use clap::{Args, ValueHint};
+use clap::{Args, ValueEnum, ValueHint};
 use futures::stream::{self, Stream, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::spawn_blocking;
 
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
-    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError, Outcome, Position,
-    Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary, Turn, Turns, Writer,
+    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Form, ImportId, Item, Journal, JournalError, KeyTemplate,
+    Outcome, Position, Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary, Syntax, Turn, Turns,
+    Writer,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::whole_number;
 
-/// Import a directory tree or JSON lines
+/// Import CSV, JSON, an export or a directory tree
+///
+/// A file is CSV with a header, JSON lines, a JSON array, or the output of `aws dynamodb scan`; it may be compressed with
+/// gzip. A row or a plain object is an item of a table; in any other bucket it is a JSON value, and needs --key. The
+/// cells of CSV stay text, except for the keys of a table and its indexes. A directory for a table has such files.
 ///
 /// Imported values replace existing values, even newer ones, unless --only-missing is given: each key is read first,
 /// and written only if it differs.
@@ -37,13 +45,14 @@ use crate::whole_number;
 pub struct Import {
     /// Bucket to write to; it must exist
     bucket: String,
-    /// Directory, file of JSON lines, or `-` for JSON lines on standard input
-    ///
-    /// A file whose name ends with .gz is read with gzip.
+    /// File, directory, or `-` for standard input
     path: PathBuf,
-    /// Format of the source [default: a tree for a directory, else JSON lines]
+    /// Format of the source [default: a tree for a directory, CSV for *.csv and *.tsv, else JSON]
     #[arg(long, value_enum)]
-    format: Option<Shape>,
+    format: Option<SourceFormat>,
+    /// Make the key of each row or plain object from its members, as in '{customer}/{id}'
+    #[arg(long, value_name = "TEMPLATE")]
+    key: Option<KeyTemplate>,
     /// Prefix added to every key
     #[arg(long, default_value = "", value_name = "TEXT")]
     prefix: String,
@@ -51,7 +60,7 @@ pub struct Import {
     ///
     /// Items before the recorded position are not read again, even if they have changed; the first
     /// failed item and all after it are. Lines appended to the source are imported. A journal belongs to
-    /// one import: cluster, bucket, path, format and prefix. With a new or empty file the import starts
+    /// one import: cluster, bucket, path, format, prefix and key. With a new or empty file the import starts
     /// from the beginning.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     resume: Option<PathBuf>,
@@ -77,6 +86,17 @@ pub struct Import {
     failures_max: u64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum SourceFormat {
+    /// Directory tree: a file is a value, its path is the key
+    Tree,
+    /// JSON lines, a JSON array, or the output of the AWS command line
+    #[value(alias = "json")]
+    Jsonl,
+    /// A header and rows, with commas, semicolons or tabs
+    Csv,
+}
+
 impl Import {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         self.shape().check(&self.path)?;
@@ -86,20 +106,22 @@ impl Import {
         summary.into_result(may_skip)
     }
 
-    async fn import(mut self, target: &Target) -> Result<Summary, Failure> {
+    async fn import(self, target: &Target) -> Result<Summary, Failure> {
         let client = target.connect().await?;
         let policy = policy(&client, &self.bucket).await?;
-        if policy.table.is_some() {
-            self.format = Some(Shape::of_table(self.format, &self.prefix)?);
-        }
-        let mut journal = self.journal(&client).await?;
+        let form = self.form(&policy)?;
+        let shape =
+            if policy.table.is_some() { Shape::of_table(self.asked_shape(), &self.prefix)? } else { self.shape() };
+        let mut journal = self.journal(&client, shape).await?;
         let source = Source {
             path: self.path.clone(),
-            shape: self.shape(),
-            table: policy.table.clone(),
+            shape,
+            syntax: self.format.map(|format| if format == SourceFormat::Csv { Syntax::Csv } else { Syntax::JsonLines }),
+            form,
             prefix: self.prefix.clone(),
             value_len_max: policy.value_len_max.into(),
             after: journal.as_ref().and_then(Journal::position).cloned(),
+            journal: self.resume.clone(),
         };
         let progress = Progress::start(self.failures_max, || source.count());
         let readings = self.start(source).await?;
@@ -129,11 +151,29 @@ impl Import {
         let by_path = || {
             if self.path.as_os_str() == STANDARD_STREAM { Shape::Jsonl } else { Shape::of_existing(&self.path) }
         };
-        self.format.unwrap_or_else(by_path)
+        self.asked_shape().unwrap_or_else(by_path)
+    }
+
+    fn asked_shape(&self) -> Option<Shape> {
+        self.format.map(|format| if format == SourceFormat::Tree { Shape::Tree } else { Shape::Jsonl })
+    }
+
+    fn form(&self, policy: &Policy) -> Result<Form, UsageError> {
+        let refused = |cause| Err(UsageError::KeyTemplate { cause });
+        match (&policy.table, &self.key) {
+            (Some(schema), None) => Ok(Form::Table(Arc::clone(schema))),
+            (None, None) => Ok(Form::Export),
+            (Some(_), Some(_)) => refused("the items of a table have their own keys"),
+            (None, Some(_)) if self.shape() == Shape::Tree => refused("the keys of a tree are its paths"),
+            (None, Some(_)) if policy.value_type != ValueType::Bytes => {
+                refused("sets, counters and maps hold no JSON objects")
+            }
+            (None, Some(template)) => Ok(Form::Keyed(template.clone())),
+        }
     }
 
     /// Opens the journal; `None` without --resume.
-    async fn journal(&self, client: &Client) -> Result<Option<Journal>, Failure> {
+    async fn journal(&self, client: &Client, format: Shape) -> Result<Option<Journal>, Failure> {
         let Some(path) = &self.resume else {
             return Ok(None);
         };
@@ -150,8 +190,9 @@ impl Import {
                 id => format!("{} (id {id})", self.bucket),
             },
             source: output::readable(source.as_os_str().as_bytes()),
-            format: self.shape(),
+            format,
             prefix: self.prefix.clone(),
+            key: self.key.as_ref().map(KeyTemplate::to_string).unwrap_or_default(),
         };
         Journal::open(path, import).map(Some)
     }

@@ -39,8 +39,12 @@ pub enum UsageError {
         "an export is JSON lines or a directory, and {path} names neither: use *.jsonl or --format jsonl, or write {path}/ for a directory"
     )]
     FileOrTree { path: String },
-    #[error("the bucket is a DynamoDB table, whose items are JSON lines: leave out --format and --prefix")]
+    #[error("the bucket is a DynamoDB table, whose items have their own keys: leave out --format tree and --prefix")]
     KeysOfTable,
+    #[error("--plain writes JSON lines, not CSV: name the file *.json")]
+    ExportOfCsv,
+    #[error("--key does not apply here: {cause}")]
+    KeyTemplate { cause: &'static str },
     #[error("{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one")]
     FewKeys { keys: u64, workers: u64 },
     #[error(

@@ -31,6 +31,9 @@ pub struct ImportId {
     pub source: String,
     pub format: Shape,
     pub prefix: String,
+    /// The template of `--key`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub key: String,
 }
 
 /// A file that is not the journal of this import.
@@ -138,12 +141,13 @@ impl ImportId {
         Some((what, found, wanted))
     }
 
-    fn parts(&self) -> [(&'static str, String); 5] {
+    fn parts(&self) -> [(&'static str, String); 6] {
         let format = format!("{:?}", self.format).to_lowercase();
         [
             ("source", self.source.clone()),
             ("bucket", self.bucket.clone()),
             ("prefix", self.prefix.clone()),
+            ("--key", self.key.clone()),
             ("format", format),
             ("cluster", self.cluster.clone()),
         ]
@@ -166,6 +170,7 @@ mod tests {
             source: "/tree".to_owned(),
             format: Shape::Tree,
             prefix: String::new(),
+            key: String::new(),
         }
     }
 

@@ -12,6 +12,7 @@ use super::ItemValue;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::version::Attributes;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 /// Maximum line length: the longest value with every byte escaped as six characters, plus 1 MiB for the key and the
@@ -26,8 +27,10 @@ expires_ms is in milliseconds since 1970, or 0 for never; without it, the bucket
 Consecutive lines of one key are its siblings. If the key occurs again later in an import, the later
 lines replace the earlier ones.
 
-For a DynamoDB table, a line is an item as AWS exports it, such as {"Item":{"id":{"S":"7"}}}.
-Its import also reads a gzip file, or a directory with files *.json.gz."#;
+For a DynamoDB table, a line is an item as AWS exports it, such as {"Item":{"id":{"S":"7"}}}."#;
+
+/// An earlier expiry, in March 1973, is a number of seconds.
+const EXPIRES_MS_MIN: u64 = 100_000_000_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -46,7 +49,7 @@ pub struct FileNote {
 /// A line that is not an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum BadLine {
-    #[error("not an item of this table, as in {{\"Item\":{{\"id\":{{\"S\":\"7\"}}}}}}: {0}")]
+    #[error("not an item of this table: {0}")]
     NoItem(String),
     #[error("not an object of key or key_base64, value or value_base64, content_type, metadata, expires_ms: {}", reason(.0))]
     Json(#[from] serde_json::Error),
@@ -60,6 +63,39 @@ pub enum BadLine {
     Base64 { field: &'static str, cause: base64::DecodeError },
     #[error("longer than {LINE_LEN_MAX} bytes")]
     TooLong,
+    #[error("expires_ms is {0}, which looks like seconds: give milliseconds since 1970, or 0 for never")]
+    Seconds(u64),
+    #[error("not a line of an export: say which members make the key of a plain object, as in --key '{{id}}'")]
+    NoTemplate,
+    #[error("not a JSON object: {}", reason(.0))]
+    NoPlainObject(serde_json::Error),
+    #[error("the object has no member {name:?} for its key: check --key")]
+    NoMember { name: String },
+    #[error("{name:?} is neither a number nor a string with text, so it makes no key")]
+    NoKeyPart { name: String },
+}
+
+impl BadLine {
+    /// Whether all further lines are likely to have this fault, if the first one has it.
+    pub fn is_of_the_whole_file(&self) -> bool {
+        matches!(self, Self::NoTemplate | Self::NoMember { .. } | Self::Seconds(_))
+    }
+}
+
+/// The members by which a line of an export differs from a plain object.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Marks {
+    key: Option<IgnoredAny>,
+    key_base64: Option<IgnoredAny>,
+    value: Option<IgnoredAny>,
+    value_base64: Option<IgnoredAny>,
+}
+
+impl Marks {
+    fn are_of_an_export(&self) -> bool {
+        self.key.or(self.key_base64).is_some() && self.value.or(self.value_base64).is_some()
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -83,7 +119,15 @@ struct Line {
 
 impl Entry {
     pub fn from_line(line: &[u8]) -> Result<Self, BadLine> {
-        let mut line = Line::parse(line)?;
+        let mut line = match Line::parse(line) {
+            Err(BadLine::Json(_)) if serde_json::from_slice::<Marks>(line).is_ok_and(|own| !own.are_of_an_export()) => {
+                return Err(BadLine::NoTemplate);
+            }
+            parsed => parsed?,
+        };
+        if let Some(expires_ms @ 1..EXPIRES_MS_MIN) = line.expires_ms {
+            return Err(BadLine::Seconds(expires_ms));
+        }
         let key = bytes("key", line.key.take(), line.key_base64.take())?;
         let value = bytes("value", line.value.take(), line.value_base64.take())?;
         Ok(Self { key, value: line.into_value(value) })
@@ -188,7 +232,7 @@ mod tests {
     prop_compose! {
         /// Names every field, so that a new attribute must join the round trip.
         fn entries()(key in binary_or_text(), bytes in binary_or_text(), content_type in ".*",
-            metadata in prop::collection::vec(("[ab]", "(?s).*"), 0..4), expires_ms in any::<Option<u64>>()) -> Entry {
+            metadata in prop::collection::vec(("[ab]", "(?s).*"), 0..4), expires_ms in prop::option::of(prop_oneof![Just(0), EXPIRES_MS_MIN..])) -> Entry {
             Entry { key, value: ItemValue { bytes: bytes.into(), attributes: Attributes { content_type, metadata }, expires_ms } }
         }
     }
@@ -241,7 +285,12 @@ mod tests {
             ),
             ("{\"key\":\"a\",\"key_base64\":\"YQ==\",\"value\":\"\"}", "key and key_base64 are given"),
             ("{\"key\":\"a\",\"value_base64\":\"*\"}", "value_base64 is not base64"),
-            ("{\"key\":\"a\",\"vaule\":\"b\"}", "not an object of key"),
+            ("{\"key\":\"a\",\"vaule\":\"b\"}", "not a line of an export"),
+            ("{\"key\":\"a\",\"value\":\"b\",\"expires\":1}", "not an object of key"),
+            (
+                "{\"key\":\"a\",\"value\":\"b\",\"expires_ms\":2208988800}",
+                "expires_ms is 2208988800, which looks like seconds",
+            ),
             ("{\"key\":\"a\"", "not an object of key"),
             ("[]", "not an object in braces"),
             ("", "not an object in braces"),

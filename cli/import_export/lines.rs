@@ -1,24 +1,17 @@
 //! Items from JSON lines: consecutive lines of one key are one item.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read};
-use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::table::TableSchema;
-
 use tokio::sync::mpsc::Sender;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::ItemValue;
 use super::json_lines::{BadLine, Entry, FileNote, LINE_LEN_MAX};
 use super::source::Reading;
-use super::table_lines;
-use super::{Item, Named, Outcome, Position};
+use super::{Form, Item, Named, Outcome, Position};
 use crate::output;
-
-/// The byte order mark that some editors write before UTF-8 text. It is ignored.
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Reader of JSON lines that joins consecutive lines of one key into one item.
 pub struct Lines<R> {
@@ -26,8 +19,13 @@ pub struct Lines<R> {
     prefix: String,
     /// Whether this is a tree's `DIR.rest.jsonl` file, in which lines without a value are file attributes.
     beside_tree: bool,
-    /// The schema, if the lines are the items of a table.
-    pub table: Option<Arc<TableSchema>>,
+    pub form: Form,
+    /// What a message calls a line.
+    pub unit: &'static str,
+    /// The hashes of the keys that must not occur again.
+    keys: BTreeSet<u64>,
+    /// Whether any line was an entry.
+    has_entries: bool,
     number: u64,
     /// Digest of all lines read so far. Each line is hashed with one newline, because a file's last line may get its
     /// newline only when more lines are appended.
@@ -37,6 +35,8 @@ pub struct Lines<R> {
 
 enum Line {
     Entry(Entry),
+    /// An entry whose key an earlier line has.
+    Duplicate(Entry),
     Bad(BadLine),
     Unreadable(io::Error),
     End,
@@ -51,7 +51,18 @@ enum RawLine {
 
 impl<R: BufRead> Lines<R> {
     pub fn new(from: R, prefix: String) -> Self {
-        Self { from, prefix, beside_tree: false, table: None, number: 0, digest: Xxh3::new(), pending: None }
+        Self {
+            from,
+            prefix,
+            beside_tree: false,
+            form: Form::Export,
+            unit: "line",
+            keys: BTreeSet::new(),
+            has_entries: false,
+            number: 0,
+            digest: Xxh3::new(),
+            pending: None,
+        }
     }
 
     /// Marks the input as the `DIR.rest.jsonl` file of a directory tree.
@@ -83,7 +94,9 @@ impl<R: BufRead> Lines<R> {
         let mut line = Vec::new();
         while self.number < *count {
             match self.raw_line(&mut line)? {
-                RawLine::Whole => {}
+                RawLine::Whole if self.form.may_repeat_a_key(&line) => self.has_entries = true,
+                // A later line with the same key must not replace this one.
+                RawLine::Whole => drop(self.parse(&line)),
                 RawLine::TooLong | RawLine::End => return Ok(false),
             }
         }
@@ -94,10 +107,16 @@ impl<R: BufRead> Lines<R> {
         loop {
             let (whole, problem) = match self.next_line() {
                 Line::Entry(entry) => (self.join(entry), None),
-                Line::Bad(cause) => (self.take_pending(), Some(self.failed(cause))),
+                Line::Duplicate(entry) => (self.take_pending(), Some(self.duplicate(&entry))),
+                Line::Bad(cause) if self.has_entries || !cause.is_of_the_whole_file() => {
+                    (self.take_pending(), Some(self.failed(cause)))
+                }
+                Line::Bad(cause) => return drop(to.blocking_send(self.stopped(cause))),
                 Line::Unreadable(cause) => {
-                    let _ = to.blocking_send(self.failed(cause));
-                    break;
+                    if let Some(last) = self.take_pending() {
+                        let _ = to.blocking_send(last);
+                    }
+                    return drop(to.blocking_send(self.stopped(cause)));
                 }
                 Line::End => break,
             };
@@ -118,7 +137,7 @@ impl<R: BufRead> Lines<R> {
         let position = self.position();
         if let Some((item, last)) = &mut self.pending
             && item.key == key
-            && self.table.is_none()
+            && matches!(self.form, Form::Export)
         {
             item.values.push(entry.value);
             *last = position;
@@ -137,8 +156,20 @@ impl<R: BufRead> Lines<R> {
     }
 
     fn failed(&self, cause: impl ToString) -> Reading {
-        let named = Named::new(format!("line {}", self.number), cause);
-        Reading { item: Err(Outcome::Failed(named)), position: None }
+        Reading { item: Err(Outcome::Failed(self.named(cause))), position: None }
+    }
+
+    fn stopped(&self, cause: impl std::fmt::Display) -> Reading {
+        self.failed(format!("{cause}; the rest of the file was not read"))
+    }
+
+    fn duplicate(&self, entry: &Entry) -> Reading {
+        let cause = format!("an earlier {} has its key {}", self.unit, output::readable(&entry.key));
+        Reading { item: Err(Outcome::Skipped(self.named(cause))), position: Some(self.position()) }
+    }
+
+    fn named(&self, cause: impl ToString) -> Named {
+        Named::new(format!("{} {}", self.unit, self.number), cause)
     }
 
     fn position(&self) -> Position {
@@ -153,14 +184,24 @@ impl<R: BufRead> Lines<R> {
                 Ok(RawLine::End) => return Line::End,
                 Ok(RawLine::TooLong) => return Line::Bad(BadLine::TooLong),
                 Ok(RawLine::Whole) if line.trim_ascii().is_empty() => {}
-                Ok(RawLine::Whole) if let Some(schema) = &self.table => {
-                    return table_lines::entry_of(&line, schema).map_or_else(Line::Bad, Line::Entry);
-                }
-                Ok(RawLine::Whole) => match Entry::from_line(&line) {
-                    Err(BadLine::Missing { field: "value" }) if self.beside_tree => {}
-                    entry => return entry.map_or_else(Line::Bad, Line::Entry),
+                Ok(RawLine::Whole) => match self.parse(&line) {
+                    Line::Bad(BadLine::Missing { field: "value" }) if self.beside_tree => {}
+                    parsed => return parsed,
                 },
             }
+        }
+    }
+
+    fn parse(&mut self, line: &[u8]) -> Line {
+        let entry = match self.form.entry_of(line) {
+            Ok(entry) => entry,
+            Err(cause) => return Line::Bad(cause),
+        };
+        self.has_entries = true;
+        if self.form.may_repeat_a_key(line) || self.keys.insert(xxh3_64(&entry.key)) {
+            Line::Entry(entry)
+        } else {
+            Line::Duplicate(entry)
         }
     }
 
@@ -178,9 +219,6 @@ impl<R: BufRead> Lines<R> {
                 Ok(RawLine::TooLong)
             }
             _ => {
-                if self.number == 1 && line.starts_with(BYTE_ORDER_MARK) {
-                    line.drain(..BYTE_ORDER_MARK.len());
-                }
                 let text = line.strip_suffix(b"\n").unwrap_or(line);
                 self.digest.update(text);
                 self.digest.update(b"\n");
@@ -215,6 +253,7 @@ mod tests {
         let name = |reading: &Reading| match &reading.item {
             Ok(item) => format!("{} x{}", item.name, item.values.len()),
             Err(Outcome::Failed(named)) => format!("{} failed", named.name),
+            Err(Outcome::Skipped(named)) => format!("{} skipped", named.name),
             Err(other) => format!("{other:?}"),
         };
         items.iter().map(name).collect()
@@ -230,14 +269,22 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_before_the_first_line_is_ignored() {
-        let marked = format!("\u{feff}{FOUR_LINES}");
-        let items = read(&marked);
-        assert_eq!(names(&items), ["a x1", "b x2", "c x1"]);
-        // The digest does not change if an editor removes it.
-        assert_eq!(items[2].position, read(FOUR_LINES)[2].position);
-        let later = read("\n\u{feff}{\"key\":\"a\",\"value\":\"1\"}");
-        assert_eq!(names(&later), ["line 2 failed"]);
+    fn a_plain_object_never_replaces_an_earlier_one_even_after_a_resumption() {
+        let keyed = || {
+            let mut lines = lines("{\"id\":1}\n{\"id\":2}\n{\"id\":2,\"a\":0}\n{\"id\":\"1\"}\n");
+            lines.form = Form::Keyed("{id}".parse().unwrap());
+            lines
+        };
+        let items = all(keyed());
+        assert_eq!(names(&items), ["1 x1", "2 x1", "line 3 skipped", "line 4 skipped"]);
+        let mut rest = keyed();
+        assert!(rest.skip(items[0].position.as_ref().unwrap()).unwrap());
+        assert_eq!(names(&all(rest)), names(&items[1..]));
+    }
+
+    #[test]
+    fn plain_objects_without_a_template_get_one_message() {
+        assert_eq!(names(&read(&"{\"id\":1}\n".repeat(3))), ["line 1 failed"]);
     }
 
     #[test]

@@ -1,24 +1,33 @@
 //! Import and export of buckets.
 //!
 //! ```text
-//!   import:  tree or lines ─► reader thread ─► concurrently: read, compare, put ─► summary
-//!                                                                    └─► journal
+//!   import:  tree, or any file as lines ─► reader thread ─► concurrently: read, compare, put ─► summary
+//!                                                                                 └─► journal
 //!   export:  pages of keys ─► concurrently: get, write its file ─► lines ─► summary
 //! ```
 
 mod aws_manifest;
+mod conversion;
+mod csv_quotes;
+mod csv_rows;
 mod file_tree;
+mod form;
 mod item;
 mod journal;
+mod json_document;
 pub mod json_lines;
+mod key_template;
 mod line_file;
 mod lines;
 mod new_file;
+pub mod plain_export;
 mod position;
 mod progress;
 mod sink;
 mod source;
+mod source_file;
 mod summary;
+mod table_files;
 mod table_lines;
 pub mod tree;
 mod turns;
@@ -32,12 +41,15 @@ use serde::{Deserialize, Serialize};
 use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 
+pub use form::Form;
 pub use item::{Item, ItemValue, ms_of, now_ms};
 pub use journal::{ImportId, Journal, JournalError};
+pub use key_template::KeyTemplate;
 pub use position::Position;
 pub use progress::{Progress, progress_bar};
 pub use sink::{Place, Placed, Sink};
 pub use source::{Reading, Source, StartError};
+pub use source_file::Syntax;
 pub use summary::{Named, Outcome, Summary};
 pub use turns::{Turn, Turns};
 pub use writer::Writer;
@@ -98,7 +110,7 @@ impl Shape {
     }
 }
 
-/// Whether a file of JSON lines is compressed, by its name.
+/// Whether an export is to be compressed, by its name.
 fn is_gzip(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "gz")
 }

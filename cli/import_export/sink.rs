@@ -45,6 +45,10 @@ impl Placed {
     pub fn of_table(item: &[u8]) -> Self {
         Self { bytes: item.len() as u64, lines: table_lines::line_of(item) }
     }
+
+    pub fn of_line(line: Vec<u8>) -> Self {
+        Self { bytes: line.len() as u64, lines: line }
+    }
 }
 
 impl Sink {

@@ -1,22 +1,18 @@
-//! Source of an import: a directory tree or JSON lines, read on a separate thread, so that a slow disk
+//! Source of an import: a directory tree or a file, read on a separate thread, so that a slow disk
 //! or pipe does not delay the connections.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::thread;
 
-use cartwheel::table::TableSchema;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::lines::Lines;
-use super::table_lines::GzipFiles;
+use super::source_file::{SourceFile, Syntax};
 use super::tree::{self, FoundFile, NotAFile};
-use super::{Item, ItemValue, Named, Outcome, Position, STANDARD_STREAM, Shape};
-use crate::files;
+use super::{Form, Item, ItemValue, Named, Outcome, Position, Shape, table_files};
 use crate::output;
 
 const READ_AHEAD: usize = 16;
@@ -46,14 +42,16 @@ type FileLines = Lines<Box<dyn BufRead + Send>>;
 pub struct Source {
     pub path: PathBuf,
     pub shape: Shape,
-    /// The schema, if the bucket is a table.
-    pub table: Option<Arc<TableSchema>>,
+    /// The syntax of a file, if the user has named it.
+    pub syntax: Option<Syntax>,
+    pub form: Form,
     /// Prefix added to every key.
     pub prefix: String,
     /// The maximum value length; longer values are skipped without being read.
     pub value_len_max: u64,
     /// Position to resume after.
     pub after: Option<Position>,
+    pub journal: Option<PathBuf>,
 }
 
 impl Source {
@@ -98,15 +96,19 @@ impl Source {
             }
             (None, _) => return Ok((FileAttributes::new(), None)),
         };
-        let attributes = Lines::new(open(&rest)?, String::new()).attributes()?;
+        let attributes = Lines::new(SourceFile::open(&rest, None, &Form::Export)?.lines, String::new()).attributes()?;
         Ok((attributes, Some(self.lines(&rest)?.beside_tree())))
     }
 
     fn lines(&self, path: &Path) -> Result<FileLines, StartError> {
-        let is_gzip = self.table.is_some() && path.is_dir() || super::is_gzip(path) && !is_plain_text(path);
-        let text = if is_gzip { Box::new(files::decoded(GzipFiles::open(path)?)) } else { open(path)? };
-        let mut lines = Lines::new(text, self.prefix.clone());
-        lines.table.clone_from(&self.table);
+        let SourceFile { lines, unit } = match self.form {
+            Form::Table(_) if path.is_dir() => {
+                table_files::open(path, self.journal.as_deref(), self.syntax, &self.form)?
+            }
+            _ => SourceFile::open(path, self.syntax, &self.form)?,
+        };
+        let mut lines = Lines::new(lines, self.prefix.clone());
+        (lines.form, lines.unit) = (self.form.clone(), unit);
         match &self.after {
             Some(after @ Position::Lines { count, .. }) if !lines.skip(after)? => {
                 Err(StartError::OtherLines { lines: *count })
@@ -182,35 +184,11 @@ pub fn too_large(name: String, len: u64, limit: u64) -> Outcome {
     Outcome::Skipped(Named { name, reason })
 }
 
-/// A path that does not match the requested format.
-#[derive(Debug, thiserror::Error)]
-enum OtherShape {
-    #[error("it is a directory, not a file of JSON lines: --format tree imports it")]
-    Directory,
-    #[error("it is a file, not a directory tree: --format jsonl imports a file of JSON lines")]
-    File,
-}
-
 fn check_tree(path: &Path) -> io::Result<()> {
-    if std::fs::metadata(path)?.is_dir() { Ok(()) } else { Err(io::Error::other(OtherShape::File)) }
-}
-
-/// Whether a file begins with a line of JSON: 1.1.0 did not compress an export, whatever its name.
-fn is_plain_text(path: &Path) -> bool {
-    let mut first = [0];
-    path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut first)).is_ok() && first == *b"{"
-}
-
-fn open(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {
-    if path.as_os_str() == STANDARD_STREAM {
-        return Ok(Box::new(files::decoded(io::stdin())));
+    if std::fs::metadata(path)?.is_dir() {
+        return Ok(());
     }
-    let file = File::open(path)?;
-    if file.metadata()?.is_dir() {
-        Err(io::Error::other(OtherShape::Directory))
-    } else {
-        Ok(Box::new(files::decoded(file)))
-    }
+    Err(io::Error::other("it is a file, not a directory tree: --format jsonl imports a file of JSON lines"))
 }
 
 #[cfg(test)]
@@ -228,7 +206,9 @@ mod tests {
             prefix: "p/".to_owned(),
             value_len_max: 5,
             after: None,
-            table: None,
+            journal: None,
+            syntax: None,
+            form: Form::Export,
         };
         let mut items = source.start().unwrap();
         let big = items.blocking_recv().unwrap();
@@ -255,7 +235,9 @@ mod tests {
             prefix: String::new(),
             value_len_max: 5,
             after,
-            table: None,
+            journal: None,
+            syntax: None,
+            form: Form::Export,
         };
         let read = |after| -> Vec<Reading> {
             let mut items = source(after).start().unwrap();

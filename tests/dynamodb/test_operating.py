@@ -396,3 +396,26 @@ def test_a_name_in_use_says_whether_a_table_or_another_bucket_has_it(client, tab
 def test_partiql_is_refused_by_name(client):
     with refused("UnknownOperationException", "ExecuteStatement"):
         client.execute_statement(Statement="SELECT * FROM orders")
+
+
+def test_a_table_takes_csv_plain_json_and_the_output_of_aws_and_exports_plain_objects(run, client, table, tmp_path):
+    parts = tmp_path / "parts"
+    parts.mkdir()
+    (parts / "a.csv").write_text("id;color;zip\r\na;;007\r\n", encoding="utf-16")
+    (parts / "b.json").write_text(json.dumps({"Items": [item("b", total=2)], "Count": 1}, indent=4))
+    (parts / "c.jsonl.gz").write_bytes(gzip.compress(b'{"id":"c","total":3.50}'))
+    (parts / "d.json").write_text(lines_of([item("d")]))
+    (parts / "notes.txt").write_text("These are the orders of May.")
+    with pytest.raises(RuntimeError, match=r"notes\.txt"):
+        run("import", table, parts)
+    assert scan(client, table) == []
+    (parts / "notes.txt").unlink()
+    for _ in range(2):
+        run("import", table, parts, "--resume", parts / "journal")
+    (tmp_path / "twice.csv").write_text("Item,id\nbolt,e\nnut,e\n")
+    with pytest.raises(RuntimeError, match="line 3: an earlier line"):
+        run("import", table, tmp_path / "twice.csv")
+    client.delete_item(TableName=table, Key={"id": {"S": "e"}})
+    run("export", table, tmp_path / "plain.json", "--plain")
+    plain = sorted(map(json.loads, (tmp_path / "plain.json").read_text().splitlines()), key=lambda one: one["id"])
+    assert plain == [{"id": "a", "zip": "007"}, {"id": "b", "total": 2}, {"id": "c", "total": 3.5}, {"id": "d"}]

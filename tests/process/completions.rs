@@ -27,7 +27,7 @@ async fn bash_offers_commands_choices_and_paths() {
     for (words, offered) in [
         (&["im"][..], "import"),
         (&["bucket", "cr"], "create"),
-        (&["import", "b", "x", "--format", ""], "tree jsonl"),
+        (&["import", "b", "x", "--format", ""], "tree jsonl csv"),
         (&["get", "b", "k", "--output", "j"], "json"),
         (&["import", "b", "x", "--resume", "jour"], "journal-1"),
         (&["import", "b", "x", "--prefix", "jour"], "jour"),

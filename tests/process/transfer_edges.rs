@@ -97,3 +97,24 @@ async fn an_import_skips_symbolic_links_and_reports_files_before_its_resume_poin
     assert!(second.stderr.contains(note), "{}", second.stderr);
     second.ok();
 }
+
+#[tokio::test]
+async fn rows_go_in_by_a_template_and_come_out_as_plain_objects() {
+    let cluster = Cluster::start().await;
+    let endpoints = cluster.endpoints();
+    let on = ["--endpoint", &endpoints];
+    let import = [&["import", "default", "-", "--format", "csv"], &on[..]].concat();
+    let rows = b"customer,id,total\nada,007,1.50\nada,008,2\n";
+    assert!(run_with_input(&import, rows).await.failed(3).contains("--key"));
+    run_with_input(&[&import[..], &["--key", "{customer}/{id}"]].concat(), rows).await.ok();
+    let first = r#"{"customer":"ada","id":"007","total":"1.50"}"#;
+    assert_eq!(run(&[&["get", "default", "ada/007"], &on[..]].concat()).await.ok(), first);
+    let export = [&["export", "default", "-", "--plain"], &on[..]].concat();
+    let lines = run(&export).await.ok();
+    assert!(lines.lines().count() == 2 && lines.lines().any(|line| line == first), "{lines}");
+
+    let ambiguous = run_with_input(&[&import[..], &["--key", "{customer}"]].concat(), rows).await;
+    assert!(ambiguous.failed(3).contains("line 3: an earlier line has its key ada"));
+    run(&[&["put", "default", "text", "no object"], &on[..]].concat()).await.ok();
+    assert!(run(&export).await.failed(3).contains("skipped text: its value is no JSON object"));
+}

@@ -1,0 +1,140 @@
+//! The rows of a CSV file as JSON objects, whose members have the names of the header (RFC 4180).
+
+use std::collections::BTreeSet;
+use std::io::{self, BufReader, Read, Write};
+
+use cartwheel::table::KeyType;
+use cartwheel_items::{Number, write_text};
+use csv::{ByteRecord, ReaderBuilder, StringRecord};
+
+use super::conversion::Output;
+use super::csv_quotes::CheckedQuotes;
+use super::form::Form;
+use crate::output::readable;
+
+/// Spreadsheets write a semicolon where the comma is the decimal mark.
+const DELIMITERS: [u8; 3] = *b",;\t";
+
+pub struct Header {
+    delimiter: u8,
+    columns: Vec<Column>,
+}
+
+struct Column {
+    /// Empty for a column that a spreadsheet has added.
+    name: String,
+    /// The type that a table gives the column, as a key of the table or of an index.
+    key_type: Option<KeyType>,
+}
+
+impl Header {
+    /// Whether the first lines of a file have a whole row that is not blank.
+    pub fn is_within(head: &[u8]) -> bool {
+        let has_text = head.iter().any(|byte| !byte.is_ascii_whitespace() && !DELIMITERS.contains(byte));
+        has_text && head.iter().filter(|byte| **byte == b'"').count() % 2 == 0
+    }
+
+    /// Parses the first row of a file, with the delimiter under which it has the columns of the key.
+    pub fn of(head: &[u8], form: &Form) -> io::Result<Self> {
+        let wanted = form.key_members();
+        if wanted.is_empty() {
+            return Err(io::Error::other("it is CSV: say which columns make a key, as in --key '{id}'"));
+        }
+        let mut candidates = Vec::new();
+        for delimiter in DELIMITERS {
+            let names = first_row(head, delimiter)?;
+            let missing = wanted.iter().find(|name| !names.iter().any(|own| own == *name));
+            candidates.push((delimiter, names, missing));
+        }
+        candidates.sort_by_key(|(_, names, missing)| (missing.is_some(), std::cmp::Reverse(names.len())));
+        let (delimiter, names, missing) = candidates.remove(0);
+        if let Some(missing) = missing {
+            let found = readable(names.join(", ").as_bytes());
+            return Err(io::Error::other(format!(
+                "it has no column {missing:?} for the key: its first row must name the columns, and has {found:.200}"
+            )));
+        }
+        let mut distinct = BTreeSet::new();
+        if let Some(name) = names.iter().find(|name| !name.is_empty() && !distinct.insert(*name)) {
+            return Err(io::Error::other(format!("two of its columns have the name {name:?}: rename one")));
+        }
+        let columns = names.into_iter().map(|name| Column { key_type: form.key_type(&name), name }).collect();
+        Ok(Self { delimiter, columns })
+    }
+
+    /// Writes each row at the line on which it begins in the file.
+    pub fn convert(&self, text: impl Read, output: &mut Output) -> io::Result<()> {
+        let mut rows = reader(self.delimiter).from_reader(CheckedQuotes::new(BufReader::new(text), self.delimiter));
+        let (mut row, mut has_header, mut written) = (ByteRecord::new(), false, 0);
+        while rows.read_byte_record(&mut row)? {
+            let breaks = row.as_slice().iter().filter(|byte| **byte == b'\n').count() as u64;
+            let first_line = rows.position().line() - 1 - breaks;
+            while written + 1 < first_line {
+                output.line(Vec::new())?;
+                written += 1;
+            }
+            let is_blank = is_blank(&row);
+            output.line(if has_header && !is_blank { self.object_of(&row)? } else { Vec::new() })?;
+            has_header |= !is_blank;
+            written += 1;
+        }
+        Ok(())
+    }
+
+    fn object_of(&self, row: &ByteRecord) -> io::Result<Vec<u8>> {
+        let row = StringRecord::from_byte_record(row.clone()).map_err(|_| not_utf_8())?;
+        let named = self.columns.iter().rposition(|column| !column.name.is_empty()).map_or(0, |last| last + 1);
+        let has_no_name = |at: usize| self.columns.get(at).is_none_or(|column| column.name.is_empty());
+        if row.len() < named || row.len() > self.columns.len() {
+            let (cells, columns) = (row.len(), self.columns.len());
+            return Err(io::Error::other(format!("the row has {cells} cells, and the header has {columns}")));
+        }
+        let mut object = Vec::new();
+        for (at, (cell, column)) in row.iter().zip(&self.columns).enumerate() {
+            if has_no_name(at) && !cell.is_empty() {
+                return Err(io::Error::other(format!("column {} has a value, and no name in the header", at + 1)));
+            }
+            // An item without the key of an index is left out of that index.
+            if cell.is_empty() && (has_no_name(at) || column.key_type.is_some()) {
+                continue;
+            }
+            object.push(if object.is_empty() { b'{' } else { b',' });
+            write_text(&mut object, &column.name);
+            object.push(b':');
+            if column.key_type == Some(KeyType::Number) {
+                let no_number =
+                    |_| io::Error::other(format!("{:?} is a number in the table, and not {cell:.40?}", column.name));
+                write!(object, "{:#}", cell.trim().parse::<Number>().map_err(no_number)?)?;
+            } else {
+                write_text(&mut object, cell);
+            }
+        }
+        object.push(b'}');
+        Ok(object)
+    }
+}
+
+fn reader(delimiter: u8) -> ReaderBuilder {
+    let mut builder = ReaderBuilder::new();
+    builder.delimiter(delimiter).has_headers(false).flexible(true);
+    builder
+}
+
+fn is_blank(row: &ByteRecord) -> bool {
+    row.as_slice().trim_ascii().is_empty()
+}
+
+fn first_row(head: &[u8], delimiter: u8) -> io::Result<Vec<String>> {
+    for row in reader(delimiter).from_reader(head).into_byte_records() {
+        let row = row?;
+        if !is_blank(&row) {
+            let row = StringRecord::from_byte_record(row).map_err(|_| not_utf_8())?;
+            return Ok(row.iter().map(|name| name.trim().to_owned()).collect());
+        }
+    }
+    Ok(Vec::new())
+}
+
+fn not_utf_8() -> io::Error {
+    io::Error::other("the text is not UTF-8: save the file as \"CSV UTF-8\", or convert it with iconv")
+}
