@@ -41,9 +41,12 @@ pub struct Export {
     format: Option<Shape>,
     /// Write each item, or each value that is a JSON object, as a line of plain JSON without its key
     ///
-    /// DuckDB and jq read such lines as they are. Other values are skipped and named, and the exit code is 3.
+    /// The export is one file, which DuckDB and jq read as it is. Other values are skipped and named, and the exit code is 3.
     #[arg(long, conflicts_with = "format")]
     plain: bool,
+    /// Exit with 0 although --plain has skipped values
+    #[arg(long, requires = "plain")]
+    allow_skipped: bool,
     /// Number of requests in flight
     #[arg(long, value_name = "NUMBER", default_value_t = CONCURRENCY,
           value_parser = whole_number::between::<u16>(1, CONCURRENCY_MAX))]
@@ -75,7 +78,7 @@ impl Export {
         } else {
             import_export::tell(&summary, "exported", format)
         }
-        summary.into_result(false)?;
+        summary.into_result(self.allow_skipped)?;
         complete
     }
 

@@ -29,7 +29,8 @@ use crate::whole_number;
 ///
 /// A file is CSV with a header, JSON lines, a JSON array, or the output of `aws dynamodb scan`; it may be compressed with
 /// gzip. A row or a plain object is an item of a table; in any other bucket it is a JSON value, and needs --key. The
-/// cells of CSV stay text, except for the keys of a table and its indexes. A directory for a table has such files.
+/// cells of CSV stay text, except for the numeric keys of a table and its indexes. For a table, every file of a
+/// directory is imported in this way.
 ///
 /// Imported values replace existing values, even newer ones, unless --only-missing is given: each key is read first,
 /// and written only if it differs.

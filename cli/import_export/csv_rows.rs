@@ -65,7 +65,7 @@ impl Header {
     /// Writes each row at the line on which it begins in the file.
     pub fn convert(&self, text: impl Read, output: &mut Output) -> io::Result<()> {
         let mut rows = reader(self.delimiter).from_reader(CheckedQuotes::new(BufReader::new(text), self.delimiter));
-        let (mut row, mut has_header, mut written) = (ByteRecord::new(), false, 0);
+        let (mut row, mut written) = (ByteRecord::new(), 0);
         while rows.read_byte_record(&mut row)? {
             let breaks = row.as_slice().iter().filter(|byte| **byte == b'\n').count() as u64;
             let first_line = rows.position().line() - 1 - breaks;
@@ -73,12 +73,19 @@ impl Header {
                 output.line(Vec::new())?;
                 written += 1;
             }
-            let is_blank = is_blank(&row);
-            output.line(if has_header && !is_blank { self.object_of(&row)? } else { Vec::new() })?;
-            has_header |= !is_blank;
+            let is_data = !is_blank(&row) && !self.is_header(&row);
+            output.line(if is_data { self.object_of(&row)? } else { Vec::new() })?;
             written += 1;
         }
         Ok(())
+    }
+
+    /// Files that were concatenated have the header several times, each perhaps after a byte order mark.
+    fn is_header(&self, row: &ByteRecord) -> bool {
+        let is_name = |(cell, column): (&[u8], &Column)| {
+            str::from_utf8(cell).is_ok_and(|cell| cell.trim_start_matches('\u{feff}').trim() == column.name)
+        };
+        row.len() == self.columns.len() && row.iter().zip(&self.columns).all(is_name)
     }
 
     fn object_of(&self, row: &ByteRecord) -> io::Result<Vec<u8>> {
@@ -87,12 +94,15 @@ impl Header {
         let has_no_name = |at: usize| self.columns.get(at).is_none_or(|column| column.name.is_empty());
         if row.len() < named || row.len() > self.columns.len() {
             let (cells, columns) = (row.len(), self.columns.len());
-            return Err(io::Error::other(format!("the row has {cells} cells, and the header has {columns}")));
+            return Err(io::Error::other(format!("the header has {columns} columns, and this row has {cells}")));
         }
         let mut object = Vec::new();
         for (at, (cell, column)) in row.iter().zip(&self.columns).enumerate() {
             if has_no_name(at) && !cell.is_empty() {
-                return Err(io::Error::other(format!("column {} has a value, and no name in the header", at + 1)));
+                return Err(io::Error::other(format!(
+                    "column {} has a value, and no name: name it in the header",
+                    at + 1
+                )));
             }
             // An item without the key of an index is left out of that index.
             if cell.is_empty() && (has_no_name(at) || column.key_type.is_some()) {

@@ -31,12 +31,14 @@ impl Document {
             return Some(Self::Array);
         }
         // A plain object may begin with a member `Items` too, but has no type tags in it.
-        let has_tags = |items: &str| match Vec::from_iter(items.splitn(5, '"'))[..] {
+        let is_of_a_page = |items: &str| match Vec::from_iter(items.splitn(5, '"'))[..] {
             ["{", _, ":{", tag, _] => TAGS.contains(&tag),
-            ["],", name, ..] => name == "Count",
-            _ => false,
+            _ => items.starts_with(']') && compact.contains(r#""ScannedCount":"#),
         };
-        if compact.strip_prefix(r#"{"Items":["#).is_some_and(has_tags) {
+        if let Some((before, items)) = compact.split_once(r#""Items":["#)
+            && (before == "{" || before.starts_with(r#"{"Count":"#) || before.starts_with(r#"{"ConsumedCapacity":"#))
+            && is_of_a_page(items)
+        {
             return Some(Self::Page);
         }
         spans_lines(head).then_some(Self::Object)

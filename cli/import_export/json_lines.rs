@@ -71,8 +71,10 @@ pub enum BadLine {
     NoPlainObject(serde_json::Error),
     #[error("the object has no member {name:?} for its key: check --key")]
     NoMember { name: String },
-    #[error("{name:?} is neither a number nor a string with text, so it makes no key")]
+    #[error("{name:?} makes no key, since it is empty or neither a string nor a number; DynamoDB JSON needs a table")]
     NoKeyPart { name: String },
+    #[error("an earlier one has the same key: remove one of them, or choose a key that tells them apart")]
+    Duplicate,
 }
 
 impl BadLine {

@@ -35,8 +35,6 @@ pub struct Lines<R> {
 
 enum Line {
     Entry(Entry),
-    /// An entry whose key an earlier line has.
-    Duplicate(Entry),
     Bad(BadLine),
     Unreadable(io::Error),
     End,
@@ -107,7 +105,6 @@ impl<R: BufRead> Lines<R> {
         loop {
             let (whole, problem) = match self.next_line() {
                 Line::Entry(entry) => (self.join(entry), None),
-                Line::Duplicate(entry) => (self.take_pending(), Some(self.duplicate(&entry))),
                 Line::Bad(cause) if self.has_entries || !cause.is_of_the_whole_file() => {
                     (self.take_pending(), Some(self.failed(cause)))
                 }
@@ -156,20 +153,14 @@ impl<R: BufRead> Lines<R> {
     }
 
     fn failed(&self, cause: impl ToString) -> Reading {
-        Reading { item: Err(Outcome::Failed(self.named(cause))), position: None }
+        Reading {
+            item: Err(Outcome::Failed(Named::new(format!("{} {}", self.unit, self.number), cause))),
+            position: None,
+        }
     }
 
     fn stopped(&self, cause: impl std::fmt::Display) -> Reading {
-        self.failed(format!("{cause}; the rest of the file was not read"))
-    }
-
-    fn duplicate(&self, entry: &Entry) -> Reading {
-        let cause = format!("an earlier {} has its key {}", self.unit, output::readable(&entry.key));
-        Reading { item: Err(Outcome::Skipped(self.named(cause))), position: Some(self.position()) }
-    }
-
-    fn named(&self, cause: impl ToString) -> Named {
-        Named::new(format!("{} {}", self.unit, self.number), cause)
+        self.failed(format!("{cause}; the import has read no further"))
     }
 
     fn position(&self) -> Position {
@@ -201,7 +192,7 @@ impl<R: BufRead> Lines<R> {
         if self.form.may_repeat_a_key(line) || self.keys.insert(xxh3_64(&entry.key)) {
             Line::Entry(entry)
         } else {
-            Line::Duplicate(entry)
+            Line::Bad(BadLine::Duplicate)
         }
     }
 
@@ -253,7 +244,6 @@ mod tests {
         let name = |reading: &Reading| match &reading.item {
             Ok(item) => format!("{} x{}", item.name, item.values.len()),
             Err(Outcome::Failed(named)) => format!("{} failed", named.name),
-            Err(Outcome::Skipped(named)) => format!("{} skipped", named.name),
             Err(other) => format!("{other:?}"),
         };
         items.iter().map(name).collect()
@@ -276,7 +266,7 @@ mod tests {
             lines
         };
         let items = all(keyed());
-        assert_eq!(names(&items), ["1 x1", "2 x1", "line 3 skipped", "line 4 skipped"]);
+        assert_eq!(names(&items), ["1 x1", "2 x1", "line 3 failed", "line 4 failed"]);
         let mut rest = keyed();
         assert!(rest.skip(items[0].position.as_ref().unwrap()).unwrap());
         assert_eq!(names(&all(rest)), names(&items[1..]));

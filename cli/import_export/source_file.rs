@@ -56,7 +56,7 @@ impl SourceFile {
         }
         let file = File::open(path)?;
         if file.metadata()?.is_dir() {
-            return Err(io::Error::other("it is a directory, not a file of JSON lines: --format tree imports it"));
+            return Err(io::Error::other("it is a directory: name one of its files, or import it with --format tree"));
         }
         Self::of(file, syntax, form)
     }
@@ -110,9 +110,15 @@ fn other_file(signature: &[u8], is_binary: bool) -> String {
         FileFormat::ArbitraryBinaryData if is_binary => {
             "it is binary, or UTF-16 without a byte order mark: save it as CSV or JSON in UTF-8".to_owned()
         }
-        FileFormat::ArbitraryBinaryData => "it is not JSON: if it is CSV, pass --format csv".to_owned(),
+        FileFormat::ArbitraryBinaryData => {
+            "it does not begin as JSON, with { or [: if it is CSV, pass --format csv".to_owned()
+        }
         format => {
-            format!("its format is {} (.{}): unpack it, or save it as CSV or JSON", format.name(), format.extension())
+            format!(
+                "its format is {} (.{}): import takes CSV or JSON, plain or with gzip",
+                format.name(),
+                format.extension()
+            )
         }
     }
 }

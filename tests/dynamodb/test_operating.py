@@ -413,7 +413,7 @@ def test_a_table_takes_csv_plain_json_and_the_output_of_aws_and_exports_plain_ob
     for _ in range(2):
         run("import", table, parts, "--resume", parts / "journal")
     (tmp_path / "twice.csv").write_text("Item,id\nbolt,e\nnut,e\n")
-    with pytest.raises(RuntimeError, match="line 3: an earlier line"):
+    with pytest.raises(RuntimeError, match="line 3: an earlier one"):
         run("import", table, tmp_path / "twice.csv")
     client.delete_item(TableName=table, Key={"id": {"S": "e"}})
     run("export", table, tmp_path / "plain.json", "--plain")

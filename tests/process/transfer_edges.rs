@@ -114,7 +114,7 @@ async fn rows_go_in_by_a_template_and_come_out_as_plain_objects() {
     assert!(lines.lines().count() == 2 && lines.lines().any(|line| line == first), "{lines}");
 
     let ambiguous = run_with_input(&[&import[..], &["--key", "{customer}"]].concat(), rows).await;
-    assert!(ambiguous.failed(3).contains("line 3: an earlier line has its key ada"));
+    assert!(ambiguous.failed(3).contains("line 3: an earlier one has the same key"));
     run(&[&["put", "default", "text", "no object"], &on[..]].concat()).await.ok();
     assert!(run(&export).await.failed(3).contains("skipped text: its value is no JSON object"));
 }

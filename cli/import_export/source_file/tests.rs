@@ -44,6 +44,7 @@ fn every_way_to_save_two_objects_gives_the_same_objects() {
         (Csv, "\r\n;;\r\n id ;note;\r\n007;a, b;\r\n;;\r\n\r\né;;\r\n".to_owned()),
         (Csv, "\"id\"\t\"note\"\r007\ta, b\ré\t\r".to_owned()),
         (Json, format!("\n{first}\r\n{second}")),
+        (Csv, "id,note\n007,\"a, b\"\n\u{feff}id,note\né,\n".to_owned()),
         (Csv, format!("{first}\n{second}")),
         (Json, format!("{first:#}\n{second:#}\n")),
         (Json, json!(expected).to_string()),
@@ -61,8 +62,10 @@ fn a_page_of_aws_gives_its_items_and_a_plain_object_keeps_its_member_items() {
     let item = json!({"id": {"S": "o1"}});
     let page = format!(r#"{{"Items": [{item}], "Count": 1, "ScannedCount": 1, "ConsumedCapacity": null}}"#);
     assert_eq!(objects(page.clone(), Json), std::slice::from_ref(&item));
+    let reply = format!(r#"{{"Count":1,"ScannedCount":1,"Items":[{item}]}}"#);
+    assert_eq!(objects(reply, Json), std::slice::from_ref(&item));
     assert_eq!(objects(page.replace(", ", ",\n").repeat(2), Json), [item.clone(), item]);
-    assert_eq!(objects("{\n\"Items\": [],\n\"Count\": 0}", Json), [json!(0); 0]);
+    assert_eq!(objects("{\n\"Items\": [],\n\"ScannedCount\": 0}", Json), [json!(0); 0]);
     for order in [json!({"Items": [{"price": {"net": 1}}], "id": 1}), json!({"Items": [], "id": 1})] {
         assert_eq!(objects(format!("{order}\n"), Json), std::slice::from_ref(&order));
         assert_eq!(objects(format!("{order:#}"), Json), [order]);
@@ -83,8 +86,8 @@ fn a_file_that_would_be_misread_gets_one_message_with_the_cause() {
     for (syntax, bytes, cause) in [
         (Csv, &b"Orders of May\nid,note\n1,a"[..], "no column \"id\""),
         (Csv, b"id,a,a\n1,2,3", "two of its columns"),
-        (Csv, b"id,note\n1,a\n2,3,5", "line 3: the row has 3 cells, and the header has 2"),
-        (Csv, b"id,note\n1", "line 2: the row has 1 cells"),
+        (Csv, b"id,note\n1,a\n2,3,5", "line 3: the header has 2 columns, and this row has 3"),
+        (Csv, b"id,note\n1", "line 2: the header has 2 columns, and this row has 1"),
         (Csv, b"id,\n1,lost", "column 2 has a value"),
         (Csv, b"id,note\n1,\"open\n2,b\n", "line 2: a quote is not closed"),
         (Csv, b"id,note\n0,a\n1,\"open\n2,b\n3,\"c\"\n", "line 3: a quote is not closed"),
