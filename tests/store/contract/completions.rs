@@ -52,8 +52,8 @@ pub fn a_shard_that_was_never_attached_is_written_all_the_same<S: Subject>(subje
     let mut batch = Batch::new();
     batch.put(Family::Objects, "key".into(), "value".into());
     subject.store().submit(Submission { shard: ShardId(7), ticket: Ticket(1), batch, durability: Durability::Synced });
-    // Batches of all shards are written in one order, so this one is behind it.
-    let shard = Shard::attach(&subject, 0, 1);
+    // The batch of a submitter that is no replica is written after all earlier ones.
+    let shard = Shard::attach(&subject, u16::MAX, 1);
     shard.commit(Batch::new(), Durability::Synced);
     assert_eq!(shard.read(Family::Objects, b"key").unwrap(), "value");
 }
