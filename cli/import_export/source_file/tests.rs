@@ -65,7 +65,7 @@ fn a_page_of_aws_gives_its_items_and_a_plain_object_keeps_its_member_items() {
     let reply = format!(r#"{{"Count":1,"ScannedCount":1,"Items":[{item}]}}"#);
     assert_eq!(objects(reply, Json), std::slice::from_ref(&item));
     assert_eq!(objects(page.replace(", ", ",\n").repeat(2), Json), [item.clone(), item]);
-    assert_eq!(objects("{\n\"Items\": [],\n\"ScannedCount\": 0}", Json), [json!(0); 0]);
+    assert!(objects("{\n\"Items\": [],\n\"ScannedCount\": 0}", Json).is_empty());
     for order in [json!({"Items": [{"price": {"net": 1}}], "id": 1}), json!({"Items": [], "id": 1})] {
         assert_eq!(objects(format!("{order}\n"), Json), std::slice::from_ref(&order));
         assert_eq!(objects(format!("{order:#}"), Json), [order]);
