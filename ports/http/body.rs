@@ -102,8 +102,10 @@ pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<
 /// JSON as an editor may have saved it, in UTF-8 and without a byte order mark.
 pub fn decoded(json: &[u8]) -> Vec<u8> {
     let mut text = Vec::with_capacity(json.len());
+    // Invalid UTF-8 stays as it is, so that the parser refuses it.
+    let mut decoded = encoding_rs_io::DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(json);
     // Neither side can fail: both are in memory.
-    let _ = std::io::copy(&mut encoding_rs_io::DecodeReaderBytes::new(json), &mut text);
+    let _ = std::io::copy(&mut decoded, &mut text);
     text
 }
 
