@@ -65,7 +65,7 @@ impl Header {
     /// Writes each row at the line on which it begins in the file.
     pub fn convert(&self, text: impl Read, output: &mut Output) -> io::Result<()> {
         let mut rows = reader(self.delimiter).from_reader(CheckedQuotes::new(BufReader::new(text), self.delimiter));
-        let (mut row, mut written) = (ByteRecord::new(), 0);
+        let (mut row, mut has_header, mut written) = (ByteRecord::new(), false, 0);
         while rows.read_byte_record(&mut row)? {
             let breaks = row.as_slice().iter().filter(|byte| **byte == b'\n').count() as u64;
             let first_line = rows.position().line() - 1 - breaks;
@@ -73,7 +73,15 @@ impl Header {
                 output.line(Vec::new())?;
                 written += 1;
             }
-            let is_data = !is_blank(&row) && !self.is_header(&row);
+            if self.delimiter == b'\t' && row.iter().any(|cell| cell.contains(&b'\t') && cell.contains(&b'\n')) {
+                // Many programs write no quotes between tabs, so two quotes in their text may enclose whole rows.
+                let cause =
+                    "two quotes enclose tabs and line breaks, which may be whole rows: save the file with commas";
+                return Err(io::Error::other(cause));
+            }
+            // A single cell may well have the name of its column.
+            let is_data = !is_blank(&row) && has_header && !(row.len() > 1 && self.is_header(&row));
+            has_header |= !is_blank(&row);
             output.line(if is_data { self.object_of(&row)? } else { Vec::new() })?;
             written += 1;
         }

@@ -3,15 +3,13 @@
 use std::fmt;
 use std::io::{self, Read};
 
+use cartwheel_items::TYPE_NAMES;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::conversion::Output;
 use crate::output;
-
-/// The type tags of DynamoDB's JSON.
-const TAGS: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "SS", "NS", "BS", "L", "M"];
 
 /// What a file has one or more of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +30,7 @@ impl Document {
         }
         // A plain object may begin with a member `Items` too, but has no type tags in it.
         let is_of_a_page = |items: &str| match Vec::from_iter(items.splitn(5, '"'))[..] {
-            ["{", _, ":{", tag, _] => TAGS.contains(&tag),
+            ["{", _, ":{", tag, _] => TYPE_NAMES.contains(&tag),
             _ => items.starts_with(']') && compact.contains(r#""ScannedCount":"#),
         };
         if let Some((before, items)) = compact.split_once(r#""Items":["#)

@@ -73,6 +73,11 @@ fn a_page_of_aws_gives_its_items_and_a_plain_object_keeps_its_member_items() {
 }
 
 #[test]
+fn a_single_cell_may_equal_its_header() {
+    assert_eq!(objects("id\n1\nid\n", Csv), [json!({"id": "1"}), json!({"id": "id"})]);
+}
+
+#[test]
 fn a_row_has_the_number_of_its_first_line() {
     for ending in ["\n", "\r\n"] {
         let text = "id,note\n1,a\n\n\n2,\"two\nlines\"\n3,c".replace('\n', ending);
@@ -92,6 +97,7 @@ fn a_file_that_would_be_misread_gets_one_message_with_the_cause() {
         (Csv, b"id,note\n1,\"open\n2,b\n", "line 2: a quote is not closed"),
         (Csv, b"id,note\n0,a\n1,\"open\n2,b\n3,\"c\"\n", "line 3: a quote is not closed"),
         (Csv, b"\xef\xbb\xbfid,note\n1,caf\xe9", "line 2: the text is not UTF-8"),
+        (Csv, b"id\tv\na\t\"tall\nb\tb\nc\t5\"\n", "line 2: two quotes enclose tabs"),
         (Csv, b"id,note\n1,caf\xe9", "line 2: the text is not UTF-8"),
         (Csv, b"PK\x03\x04\x14\0\0\0", "ZIP"),
         (Json, b"PAR1\x15\x04\x15\0", "Parquet"),

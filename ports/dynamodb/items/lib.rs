@@ -50,5 +50,5 @@ pub use projection::{Projection, Selector};
 pub use scope::Scope;
 pub use stored_key::{item_key, item_partition, key_attributes, partition_bytes};
 pub use update::Update;
-pub use value::{Item, MAX_ITEM_BYTES, Value, item_size};
+pub use value::{Item, MAX_ITEM_BYTES, TYPE_NAMES, Value, item_size};
 pub use write::{Action, Effect, ItemWrite, ReturnValues, Returns};
