@@ -115,3 +115,13 @@ pub fn to_json(value: &impl serde::Serialize) -> Bytes {
 }
 
 pub const JSON: &str = "application/json";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_is_removed_and_invalid_utf_8_is_not_replaced() {
+        assert_eq!(decoded(b"\xef\xbb\xbf\"caf\xe9\""), b"\"caf\xe9\"");
+    }
+}
