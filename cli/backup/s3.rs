@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_backup::{Files, Storage};
 use futures::future::LocalBoxFuture;
 use futures::{TryFutureExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{GetResult, ObjectStore, ObjectStoreExt, RetryConfig};
@@ -24,7 +24,9 @@ impl S3 {
         let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         let store =
             AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(once).with_http_connector(PatientConnector);
-        let store = with_trimmed_values(store)?;
+        // Object Lock refuses a put without a checksum, and some providers lack `DeleteObjects`.
+        let store =
+            with_trimmed_values(store.with_checksum_algorithm(Checksum::SHA256).with_disable_bulk_delete(true))?;
         check_names(&store)?;
         Ok(Self(PrefixStore::new(store.build().map_err(plain)?, Path::parse(prefix).map_err(io::Error::other)?)))
     }

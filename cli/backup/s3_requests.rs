@@ -129,10 +129,9 @@ impl PatientClient {
             progress.notify_one();
             body.extend_from_slice(&chunk);
         }
-        // S3 ends an idle upload with status 400.
-        let is_timeout = status == StatusCode::BAD_REQUEST && String::from_utf8_lossy(&body).contains("RequestTimeout");
-        if is_timeout || matches!(status.as_u16(), 408 | 429 | 500 | 502..=504) {
-            return Err(AttemptError::Transient(format!("the server answers {status}")));
+        if is_transient(status, &body) {
+            let error = if status.is_success() { " with an error" } else { "" };
+            return Err(AttemptError::Transient(format!("the server answers {status}{error}")));
         }
         let mut whole = HttpResponse::new(body.into());
         (*whole.status_mut(), *whole.headers_mut()) = (status, response.headers().clone());
@@ -145,6 +144,20 @@ impl PatientClient {
             *noted = Some(Instant::now());
             output::note(text);
         }
+    }
+}
+
+/// Whether a later attempt may get another reply. S3 ends an idle upload with the status 400, and may report an error
+/// after it has sent the status 200.
+fn is_transient(status: StatusCode, body: &[u8]) -> bool {
+    // No file of a backup begins with a tag, and a listing escapes the names of its files.
+    let document = str::from_utf8(body).ok().filter(|text| text.trim_start().starts_with('<')).unwrap_or_default();
+    let has_code = |code| document.contains(&format!("<Code>{code}</Code>"));
+    match status.as_u16() {
+        // The server lacks the operation.
+        501 => false,
+        408 | 429 | 500.. => true,
+        _ => ["RequestTimeout", "InternalError", "SlowDown"].into_iter().any(has_code),
     }
 }
 
@@ -177,4 +190,29 @@ impl From<reqwest::Error> for AttemptError {
 
 pub fn root_cause(error: &dyn Error) -> String {
     iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_the_server_are_retried_whatever_their_status() {
+        let error = |code| format!("<?xml version=\"1.0\"?>\n<Error><Code>{code}</Code></Error>");
+        for (status, body, is_retried) in [
+            (520, String::new(), true),
+            (200, error("InternalError"), true),
+            (200, error("SlowDown"), true),
+            (400, error("RequestTimeout"), true),
+            (501, error("NotImplemented"), false),
+            (403, error("AccessDenied"), false),
+            (200, format!("a value with {}", error("InternalError")), false),
+        ] {
+            assert_eq!(
+                is_transient(StatusCode::from_u16(status).unwrap(), body.as_bytes()),
+                is_retried,
+                "{status} {body}"
+            );
+        }
+    }
 }
