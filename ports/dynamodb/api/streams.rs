@@ -18,6 +18,9 @@ const ITERATOR_TYPES: [&str; 4] = ["TRIM_HORIZON", "LATEST", "AT_SEQUENCE_NUMBER
 /// The most pages of the history that one `GetRecords` reads in search of a record.
 const READS_MAX: usize = 32;
 
+/// The most bytes of the records of one page, unless its only record is larger.
+const PAGE_BYTES_MAX: usize = 1024 * 1024;
+
 fn not_found(subject: &str, name: &str) -> Error {
     let message = format!("Requested resource not found: {subject}: {} not found", echo(name));
     Error::new(ErrorName::ResourceNotFound, message)
@@ -165,11 +168,17 @@ pub async fn get_records(store: &impl Store, request: Json<'_>) -> Result<Vec<u8
     // pages don't, or each call of an idle consumer would write a segment.
     let mut needs_close = !iterator.is_idle && stream.is_enabled();
     let (mut records, mut has_ended) = (Array::default(), false);
-    for _ in 0..READS_MAX {
+    'reads: for _ in 0..READS_MAX {
         let page = store.read_history(&table, &iterator.cursor, limit).await?;
         for change in page.changes.iter().filter(|change| is_in_stream(change.position)) {
             if let Some(record) = record_of(store, &table, &stream, change)? {
+                let bytes = records.bytes();
                 records.push_object(record);
+                if bytes > 0 && records.bytes() > PAGE_BYTES_MAX {
+                    records.truncate(bytes);
+                    iterator.cursor = store.history_cursor(&table, change.position)?;
+                    break 'reads;
+                }
             }
         }
         iterator.cursor = page.cursor;

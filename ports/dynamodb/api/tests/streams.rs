@@ -212,3 +212,15 @@ fn the_refusal_of_a_restore_has_the_command() {
     let command = "cartwheel restore --bucket things --at TIME --as copy";
     assert_refused(Fixture::new().call("RestoreTableToPointInTime", request), command);
 }
+
+#[test]
+fn a_page_ends_at_a_megabyte_and_the_next_one_goes_on_there() {
+    let table = Fixture::new();
+    let arn = switch(&table, Some("NEW_IMAGE"));
+    for number in 1..=7 {
+        table.put(json!({"n": number, "text": "x".repeat(300_000)})).unwrap();
+    }
+    let mut iterator = iterator(&table, &arn, "TRIM_HORIZON", &Value::Null).unwrap();
+    let pages = [(); 4].map(|()| numbers(&next(&table, &mut iterator, 1000)));
+    assert_eq!(pages, [vec![1, 2, 3], vec![4, 5, 6], vec![7], vec![]]);
+}
