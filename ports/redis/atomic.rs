@@ -47,7 +47,9 @@ impl Database<'_> {
                 connection,
             };
             let (bucket, keys_max) = (self.bucket.name.clone(), TRANSACTION_KEYS_MAX);
-            self.clone().lead(GroupCommit::new(bucket, keys_max, self.environment(), leader, origin, member)).await;
+            let mut group = GroupCommit::new(bucket, keys_max, self.environment(), leader, origin, member);
+            group.has_history = self.bucket.has_history();
+            self.clone().lead(group).await;
             let turn = match timeout_at(self.deadline, &mut told).await {
                 Ok(turn) => turn,
                 Err(_) if queues.lock().withdraw(|member| Arc::ptr_eq(&member.batch, batch)) => {

@@ -44,6 +44,15 @@ pub struct AtomicityRules<'a> {
 }
 
 impl Batch {
+    /// Whether a command may overwrite what an earlier one has written.
+    pub fn may_overwrite_itself(&self) -> bool {
+        if self.shapes.len() < 2 || !self.writes() {
+            return false;
+        }
+        let keys = BTreeSet::from_iter(self.calls.iter().map(|(key, _)| key));
+        keys.len() < self.calls.len() || self.shapes.iter().any(Shape::needs_transaction)
+    }
+
     /// Adds the commands of another batch after those of this one.
     pub fn append(&mut self, other: &Self) {
         self.calls.extend_from_slice(&other.calls);

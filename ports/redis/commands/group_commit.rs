@@ -136,6 +136,8 @@ pub struct GroupCommit<C, Q> {
     /// The earliest deadline of the members.
     pub deadline: Moment,
     pub reports: Vec<Report<C>>,
+    /// Whether the bucket has a history, in which each transaction's write must be a change of its own.
+    pub has_history: bool,
     bucket: String,
     /// The most keys of a transaction.
     keys_max: usize,
@@ -168,6 +170,7 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
             last_try: Duration::ZERO,
             deadline: leader.deadline,
             reports: Vec::new(),
+            has_history: false,
             bucket,
             keys_max,
             origin,
@@ -308,7 +311,8 @@ impl<C, Q: Queue<C>> GroupCommit<C, Q> {
             Ok((keys, replies)) => {
                 (member.replies, member.used) = (replies, keys.used_by_last());
                 pass.is_full = keys.excess.is_some() || keys.is_overworked();
-                if pass.is_full && !self.members.is_empty() {
+                let hides_a_write = self.has_history && member.used.iter().any(|key| pass.keys.is_written(key));
+                if hides_a_write || pass.is_full && !self.members.is_empty() {
                     pass.deferred.push(member);
                 } else {
                     pass.keys = keys;

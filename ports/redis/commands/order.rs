@@ -80,6 +80,16 @@ impl Batch {
         self.spans_by_key().iter().map(|span| self.part(span, span)).collect()
     }
 
+    /// Cuts plain commands after each command.
+    pub fn into_commands(self) -> Vec<Self> {
+        let (mut calls, mut commands) = (self.calls.into_iter(), Vec::new());
+        for shape in self.shapes {
+            let calls = calls.by_ref().take(shape.calls()).collect();
+            commands.push(Self { calls, shapes: vec![shape], ..Self::default() });
+        }
+        commands
+    }
+
     fn spans_by_key(&self) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         let mut last_key: Option<&Bytes> = None;

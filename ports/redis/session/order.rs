@@ -54,7 +54,7 @@ impl Session<'_> {
             return;
         }
         let mut batch = std::mem::take(&mut self.batch);
-        if self.neighbours.is_empty() && batch.is_on_one_key(None) {
+        if self.neighbours.is_empty() && batch.is_on_one_key(None) && !self.hides_a_change(&batch).await {
             return self.run_by_key(batch).await;
         }
         if !self.neighbours.is_empty() && failpoints::is_planted(PlantedBug::OvertakeAPendingTransaction) {
@@ -94,6 +94,12 @@ impl Session<'_> {
                     self.run_next(batch.into_runs(TRANSACTION_KEYS_MAX));
                     continue;
                 }
+                Step::Plain(batch) | Step::Run(Run::ByKey(batch) | Run::Shared(batch))
+                    if self.hides_a_change(&batch).await =>
+                {
+                    self.run_next(batch.into_commands().into_iter().map(Run::ByKey).collect());
+                    continue;
+                }
                 Step::Plain(batch) | Step::Run(Run::ByKey(batch)) => self.run_by_key(batch).await,
                 Step::Run(Run::Shared(batch)) => self.run_shared(batch).await,
                 Step::Alone(neighbour) => self.run_neighbour(neighbour).await,
@@ -110,6 +116,12 @@ impl Session<'_> {
     async fn keeps_order(&self) -> bool {
         !failpoints::is_planted(PlantedBug::RunAPipelineInParallel)
             && self.database(Access::Read).await.is_ok_and(|database| has_transactions(&database.bucket))
+    }
+
+    /// Whether the database's history could lack a write, if these commands ran as one.
+    pub(super) async fn hides_a_change(&self, batch: &Batch) -> bool {
+        batch.may_overwrite_itself()
+            && Box::pin(self.database(Access::Read)).await.is_ok_and(|database| database.bucket.has_history())
     }
 
     fn run_next(&mut self, runs: Vec<Run>) {

@@ -106,6 +106,9 @@ impl Session<'_> {
         let Some(merged) = neighbours.merged() else {
             return VecDeque::from_iter(neighbours);
         };
+        if self.hides_a_change(&merged).await {
+            return VecDeque::from_iter(neighbours);
+        }
         match self.transact(&Arc::new(merged), None).await {
             Ok(replies) => neighbours.replies(replies).into_iter().for_each(|reply| self.output.push(reply)),
             Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => {

@@ -257,3 +257,12 @@ fn a_member_with_little_time_fails_without_an_effect_and_does_not_shorten_its_gr
     assert_eq!(replies(&endings[&1])[0], Reply::Integer(1));
     assert!(driver.group.deadline > Moment::default().after(TIME_TO_RETRY));
 }
+
+#[test]
+fn with_a_history_a_commit_has_one_write_of_each_key() {
+    let commands = [["incr a", "incr b"], ["incr b", "incr a"], ["incr d", "incr e"]];
+    let mut driver = Driver::new(Vec::from_iter((1..).zip(commands).map(|(number, own)| member(number, &own))));
+    driver.group.has_history = true;
+    assert_eq!(Vec::from_iter(driver.run().into_keys()), [1, 3]);
+    assert_eq!(driver.group.queue.0.borrow().len(), 1);
+}
