@@ -1,7 +1,7 @@
 //! The history in the policy of a bucket, and the bucket in which the nodes keep that history.
 
 use crate::bucket::{Bucket, BucketError, Deletion};
-use crate::limits::{HISTORY_RETENTIONS_MS, HISTORY_VALUE_LEN_MAX, SEGMENT_LEN_MAX};
+use crate::limits::{HISTORY_RETENTIONS_MS, SEGMENT_LEN_MAX};
 use crate::table_buckets::FEED_RETENTION_MS;
 use crate::time::WallTime;
 use crate::version::ConflictRule;
@@ -103,10 +103,6 @@ impl Bucket {
             _ if !self.has_history() => return Ok(()),
             _ if !self.is_linearizable() || self.name.starts_with('@') => "a linearizable bucket or a table",
             _ if !HISTORY_RETENTIONS_MS.contains(&self.history_ms) => "a retention of 10 seconds to 366 days",
-            // DynamoDB's limit applies to the items of a table.
-            _ if self.table.is_none() && self.value_len_max > HISTORY_VALUE_LEN_MAX => {
-                "a value_len_max of at most 2097152"
-            }
             _ if !self.has_feed() => "the change feed, from which the nodes learn of the changes",
             _ => return Ok(()),
         };

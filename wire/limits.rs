@@ -439,12 +439,9 @@ pub const HISTORY_RETENTIONS_MS: std::ops::RangeInclusive<u64> = FEED_RETENTIONS
 /// The most buckets with a history, deleted ones included. One node may drain them all, and holds a segment of each in memory.
 pub const HISTORIES_MAX: usize = 128;
 
-/// The largest `value_len_max` of a bucket with a history, whose records also hold old values.
-pub const HISTORY_VALUE_LEN_MAX: u32 = 2 * 1024 * 1024;
-
 /// The size from which a key's outbox refuses writes. Every write of the key replicates the whole outbox.
 pub const OUTBOX_LEN_MAX: usize = 1024 * 1024;
 
-/// The longest segment of a history: a full outbox, a value of `VALUE_LEN_CEILING` from before the history, and the
-/// key's next value.
+/// The `value_len_max` of a bucket of segments, which only nodes of release 1.2 enforce. A segment may have a full outbox
+/// and two values of `VALUE_LEN_CEILING`.
 pub const SEGMENT_LEN_MAX: u32 = 12 * 1024 * 1024;

@@ -6,6 +6,9 @@ use crate::message::client::{BucketEdit, RequestError};
 use crate::ring::Ring;
 use crate::time::WallTime;
 
+/// Nodes of release 1.2 refuse the segments of larger values.
+const VALUE_LEN_MAX_OF_VERSION_3: u32 = 2 * 1024 * 1024;
+
 pub(super) fn check_edit_for_history(bucket: &Bucket, change: &BucketEdit) -> Result<(), RequestError> {
     if bucket.holds_history() && *change != BucketEdit::RaiseVersions {
         let cause = format!("the nodes keep a history in {}: change the bucket of that history instead", bucket.name);
@@ -21,6 +24,9 @@ pub(super) fn check_edit_for_history(bucket: &Bucket, change: &BucketEdit) -> Re
 impl Ring {
     /// Refuses a policy that turns a history on, if the cluster can't have it.
     pub(super) fn check_new_history(&self, before: Option<&Bucket>, after: &Bucket) -> Result<(), RequestError> {
+        if after.has_history() && after.table.is_none() && after.value_len_max > VALUE_LEN_MAX_OF_VERSION_3 {
+            self.require_version(4, "a history with a value_len_max over 2 MiB")?;
+        }
         if !after.has_history() || before.is_some_and(|before| before.has_history() && before.id == after.id) {
             return Ok(());
         }

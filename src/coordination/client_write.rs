@@ -200,7 +200,8 @@ pub(super) fn check_store(store: &Store, bucket: &Bucket) -> Result<(), RequestE
 
 pub(super) fn check_value(value: &[u8], bucket: &Bucket) -> Result<(), RequestError> {
     let (len, limit) = (value.len() as u64, u64::from(bucket.value_len_max));
-    if len > limit {
+    // A change that no segment could hold would stop its history for good.
+    if len > limit && !bucket.holds_history() {
         return Err(RequestError::ValueTooLarge { len, limit });
     }
     Ok(())
