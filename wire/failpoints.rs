@@ -376,6 +376,10 @@ planted_bugs! {
     KeepAClosedTimestamp,
     /// The closing of the present ignores changes with later timestamps.
     CloseBelowTheNewestChange,
+    /// A history does not notice that the clocks were set back.
+    OverlookAClockStep,
+    /// The retention of a history trusts a cluster time that has just jumped ahead.
+    PurgeByAJumpedClock,
     /// A restore to a time does not undo the changes that were made during its copy.
     UndoOnlyUntilTheCopy,
     /// A restore takes the value of a copied register, whose last changes may never have been chosen.

@@ -168,6 +168,11 @@ impl ClusterClock {
         Some(WallTime(self.verified()?.0.saturating_add(limit.as_millis() as u64)))
     }
 
+    /// The setting `lww.max_offset_ms`; `None` until the first measurement.
+    pub fn max_offset(&self) -> Option<Duration> {
+        Option::as_ref(&self.offsets.read()).map(ClockOffsets::limit)
+    }
+
     pub fn feed_time(&self) -> FeedTime {
         self.verified().map_or_else(|| FeedTime::new(self.now(), false), |time| FeedTime::new(time, true))
     }

@@ -130,7 +130,9 @@ impl History {
         }
         let began = Instant::now();
         let HistoryPage { changes, cursor, is_caught_up } = loop {
-            match self.target.exchange().ask(&self.message, self.target.time(None)).await {
+            // A read from a time searches the segments one after the other, which takes long between distant nodes.
+            let time = self.target.time(None).waiting(began.elapsed().min(self.outage_max / 4));
+            match self.target.exchange().ask(&self.message, time).await {
                 Err(error) if error.is_transient() && began.elapsed() < self.outage_max => sleep(RETRY_PAUSE).await,
                 outcome => break outcome?,
             }

@@ -3,14 +3,16 @@
 //! A request raises the commit floor, and runs passes itself until the log has closed that floor: the drainer of an idle
 //! history would not notice the floor.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer};
+use cartwheel::consensus::cdc::{CONTROL_KEY, ClockSteps, Control, Drainer};
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::key::BucketId;
 use cartwheel::limits::{HISTORIES_MAX, WATCH_READS_MAX};
 use cartwheel::message::Message;
-use cartwheel::message::client::{BackupEnd, Get, HistoryClose, HistoryClosed, RequestError};
+use cartwheel::message::client::{BackupEnd, ErrorKind, Get, HistoryClose, HistoryClosed, RequestError};
 use cartwheel::ring::Ring;
 use cartwheel::ring::layout::Principal;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -24,6 +26,7 @@ use crate::auth::Authenticator;
 use crate::background::NodeContext;
 use crate::bridge::{Envelope, Router};
 use crate::feed::Watches;
+use crate::runtime::SharedStats;
 
 const HISTORIES_AT_ONCE: usize = 8;
 
@@ -36,6 +39,9 @@ pub(crate) struct Closings {
     watches: Watches,
     /// Bounds the segments in memory.
     passes: Semaphore,
+    /// The last segment that a request has seen in each history. A search from the first segment takes dozens of gets in
+    /// series, which may outlast a request if the nodes are far apart: the retry then goes on from here.
+    last_segments: SharedStats<BTreeMap<BucketId, u64>>,
 }
 
 /// The floor that a request needs.
@@ -48,7 +54,7 @@ enum Floor {
 
 impl Closings {
     pub(crate) fn new(node: Arc<NodeContext>, auth: Arc<Authenticator>, watches: Watches) -> Self {
-        Self { node, auth, watches, passes: Semaphore::new(WATCH_READS_MAX) }
+        Self { node, auth, watches, passes: Semaphore::new(WATCH_READS_MAX), last_segments: SharedStats::default() }
     }
 
     pub(crate) fn routes(self, router: &mut Router) {
@@ -72,10 +78,11 @@ impl Closings {
         let knows_all = |ring: &Ring| buckets.iter().all(|name| bucket_of_segments(ring, name, None).is_ok());
         let ring = self.node.shards.unknown.buckets.ring_with(knows_all).await?;
         ring.check_not_restoring()?;
+        self.last_segments.lock().retain(|id, _| ring.bucket_of(*id).is_some());
         let mut histories = Vec::new();
         for name in buckets {
             let log = Log { node: &self.node, bucket: bucket_of_segments(&ring, name, None)? };
-            histories.push(Passes { watches: &self.watches, log, source: ring.bucket(name)?.id });
+            histories.push(Passes::new(&self.watches, log, ring.bucket(name)?.id));
         }
         let wait = envelope.wait * 7 / 8;
         timeout(wait, self.close_all(&histories, *backed_up_ms)).await.unwrap_or_else(|_| {
@@ -87,7 +94,7 @@ impl Closings {
 
     async fn close_all(&self, histories: &[Passes<'_>], backed_up_ms: u64) -> Result<HistoryClosed, RequestError> {
         let now = self.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
-        let present = stream::iter(histories).map(|own| self.close(own, Floor::Raised(now.0), 0, backed_up_ms));
+        let present = stream::iter(histories).map(|own| self.close(own, Floor::Raised(now.0), backed_up_ms));
         let drainers: Vec<Drainer> = present.buffered(HISTORIES_AT_ONCE).try_collect().await?;
         // A proposer with a fast clock may have stamped an acknowledged write (rule 17).
         let mut time_ms = now.0;
@@ -96,51 +103,62 @@ impl Closings {
         }
         let closings = stream::iter(histories.iter().zip(drainers)).map(async |(own, mut drainer)| {
             if drainer.closed_ms < time_ms {
-                drainer = self.close(own, Floor::AtLeast(time_ms), drainer.last, 0).await?;
+                drainer = self.close(own, Floor::AtLeast(time_ms), 0).await?;
             }
-            Ok::<_, RequestError>(drainer.describe(own.log.bucket.id))
+            let steps = self.clock_steps(own).await?;
+            Ok::<_, RequestError>((drainer.describe(own.log.bucket.id), steps))
         });
-        Ok(HistoryClosed { time_ms, histories: closings.buffered(HISTORIES_AT_ONCE).try_collect().await? })
+        let closed: Vec<_> = closings.buffered(HISTORIES_AT_ONCE).try_collect().await?;
+        let (mut histories, mut all_steps) = (Vec::new(), ClockSteps::default());
+        for (history, steps) in closed {
+            histories.push(history);
+            for range in steps.0 {
+                all_steps.add(range);
+            }
+        }
+        Ok(HistoryClosed { time_ms, histories, clock_steps_ms: all_steps.0 })
     }
 
-    /// Closes a floor in one history, whose last segment is at or above `least`.
-    async fn close(
-        &self,
-        passes: &Passes<'_>,
-        floor: Floor,
-        mut least: u64,
-        backed_up_ms: u64,
-    ) -> Result<Drainer, RequestError> {
+    async fn clock_steps(&self, passes: &Passes<'_>) -> Result<ClockSteps, RequestError> {
+        loop {
+            match passes.log.clock_steps().await {
+                Ok((steps, _)) => return Ok(steps),
+                Err(error) => pause_after(passes, error).await?,
+            }
+        }
+    }
+
+    /// Closes a floor in one history.
+    async fn close(&self, passes: &Passes<'_>, floor: Floor, backed_up_ms: u64) -> Result<Drainer, RequestError> {
         let _permit = self.passes.acquire().await.map_err(|_| RequestError::overloaded())?;
         let (mut floor, mut known) = (floor, None);
+        let history = passes.log.bucket.id;
+        let remember = |number| _ = self.last_segments.lock().insert(history, number);
         loop {
+            if let Some(Drainer { last, .. }) = known {
+                remember(last);
+            }
+            let least = self.last_segments.lock().get(&history).copied().unwrap_or(0);
             let outcome = match &mut known {
                 Some(Drainer { closed_ms, .. }) if matches!(floor, Floor::AtLeast(ms) if *closed_ms >= ms) => {
                     break;
                 }
-                Some(drainer) => {
-                    least = drainer.last;
-                    passes.run(&mut known).await.map(drop)
-                }
+                Some(_) => passes.run(&mut known).await.map(drop),
                 None => match raise(&passes.log, &mut floor, backed_up_ms).await {
-                    Ok(()) => passes.load(least).await.map(|drainer| known = Some(drainer)),
+                    Ok(()) => passes.load(least, remember).await.map(|drainer| known = Some(drainer)),
                     Err(error) => Err(error),
                 },
             };
             match outcome {
                 // A rival has put the segment, or has changed the control register.
                 Ok(()) | Err(RequestError::ConditionFailed { .. }) => {}
-                // The history has ended. A retry finds out what has become of it.
-                Err(_) if passes.source().is_err() => return Err(RequestError::overloaded()),
-                Err(error)
-                    if error.kind() == cartwheel::message::client::ErrorKind::FixRequest
-                        && !matches!(error, RequestError::UnknownBucket { .. }) =>
-                {
-                    return Err(error);
-                }
-                Err(_) => {
+                Err(error) => {
+                    // The owners may have lost that segment.
+                    if matches!(error, RequestError::NotServing { .. }) {
+                        self.last_segments.lock().remove(&history);
+                    }
                     known = None;
-                    sleep(RETRY_PAUSE).await;
+                    pause_after(passes, error).await?;
                 }
             }
         }
@@ -148,6 +166,19 @@ impl Closings {
         drainer.trims = Vec::new();
         Ok(drainer)
     }
+}
+
+/// Waits for the next attempt, or returns the error with which the request ends.
+async fn pause_after(passes: &Passes<'_>, error: RequestError) -> Result<(), RequestError> {
+    // The history has ended. The client's retry finds out what has become of it.
+    if passes.source().is_err() {
+        return Err(RequestError::overloaded());
+    }
+    if error.kind() == ErrorKind::FixRequest && !matches!(error, RequestError::UnknownBucket { .. }) {
+        return Err(error);
+    }
+    sleep(RETRY_PAUSE).await;
+    Ok(())
 }
 
 /// Raises the commit floor. Afterwards `floor` has the timestamp to close, also after an error.

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, Lag, Search};
+use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, Lag, Search, SteadyTime};
 use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_PATIENCE;
 use cartwheel::message::client::{BucketChange, BucketEdit, LaggingHistory, RequestError};
 use cartwheel::ring::Ring;
+use cartwheel::time::WallTime;
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable, join_all, join3};
 use futures::stream::FuturesUnordered;
@@ -113,7 +114,7 @@ impl Drainers {
 
     async fn drain(self: Arc<Self>, source: BucketId, bucket: Arc<Bucket>, progress: Arc<SharedStats<Progress>>) {
         let drain = Drain {
-            passes: Passes { watches: &self.watches, log: Log { node: &self.node, bucket }, source },
+            passes: Passes::new(&self.watches, Log { node: &self.node, bucket }, source),
             gateway: &self.gateway,
             progress,
             last: Cell::new(0),
@@ -181,7 +182,7 @@ impl Drain<'_> {
     async fn pass(&self, known: &mut Option<Drainer>, least: u64) -> Result<bool, RequestError> {
         let drainer = match known {
             Some(drainer) => drainer,
-            None => known.insert(self.passes.load(least).await?),
+            None => known.insert(self.passes.load(least, drop).await?),
         };
         self.last.set(drainer.last);
         if self.is_announced.get() {
@@ -209,8 +210,9 @@ impl Drain<'_> {
     }
 
     async fn retain(&self) {
+        let mut steady = SteadyTime::default();
         loop {
-            if let Err(error) = self.drop_expired().await {
+            if let Err(error) = self.drop_expired(&mut steady).await {
                 let history = &self.passes.log.bucket.name;
                 tracing::debug!(history, %error, "a drainer has left old segments for later");
             }
@@ -221,9 +223,12 @@ impl Drain<'_> {
 
     /// Deletes the segments that the previous step has dropped, and drops those whose retention has ended (rule 5). Purges
     /// a deleted bucket at the end of its retention.
-    async fn drop_expired(&self) -> Result<(), RequestError> {
+    async fn drop_expired(&self, steady: &mut SteadyTime) -> Result<(), RequestError> {
         let (source, log) = (self.passes.source()?, &self.passes.log);
-        let now = log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
+        let verified = log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
+        // Nothing has expired before the time has been steady for a while (rule 24).
+        let now =
+            steady.note(log.node.now(), verified, Duration::from_millis(source.history_ms)).unwrap_or(WallTime(0));
         if source.kept_until().is_some_and(|until| until < now) {
             let purge = BucketChange {
                 name: source.name.clone(),
@@ -239,8 +244,9 @@ impl Drain<'_> {
         self.progress.lock().backed_up_ms = if source.is_deleted() { 0 } else { control.backed_up_ms };
         log.delete(control.deleted..control.first).await?;
         let candidates = Search::new(control.first, Some(self.last.get().min(control.first + DROPS_MAX)));
-        let (first, newest_ms) = log.search(candidates, |segment| segment.has_expired(source.history_ms, now)).await?;
-        let next = Control { first, deleted: control.first, dropped_ms: control.dropped_ms.max(newest_ms), ..control };
+        let (first, last) = log.search(candidates, |segment| segment.has_expired(source.history_ms, now)).await?;
+        let next =
+            Control { first, deleted: control.first, dropped_ms: control.dropped_ms.max(last.newest_ms), ..control };
         if next != control {
             log.put(CONTROL_KEY, next.encode(), Some(version)).await?;
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Search, Segment, segment_key};
+use cartwheel::consensus::cdc::{CLOCK_STEPS_KEY, CONTROL_KEY, ClockSteps, Control, Search, Segment, segment_key};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::message::client::{
     ClientReply, Condition, Delete, Expiry, Get, Got, Operation, Part, Put, QuorumOptions, RequestError, Store,
@@ -52,6 +52,12 @@ impl Log<'_> {
         Ok((Control::of(&got)?, got.version.unwrap_or(0)))
     }
 
+    /// The register of the clock steps, and its version.
+    pub(super) async fn clock_steps(&self) -> Result<(ClockSteps, u64), RequestError> {
+        let got = self.get(CLOCK_STEPS_KEY, None).await?;
+        Ok((ClockSteps::of(&got)?, got.version.unwrap_or(0)))
+    }
+
     /// A segment and its version.
     pub(super) async fn segment(&self, number: u64) -> Result<Option<(Segment, u64)>, RequestError> {
         let got = self.get(segment_key(number), None).await?;
@@ -67,11 +73,16 @@ impl Log<'_> {
     }
 
     /// The number after the last segment. The result counts only if the retention has not passed `first` meanwhile.
-    pub(super) async fn end(&self, first: u64) -> Result<u64, RequestError> {
+    /// `found` gets the number of each segment that the search finds.
+    pub(super) async fn end(&self, first: u64, found: impl Fn(u64)) -> Result<u64, RequestError> {
         let mut search = Search::new(first, None);
         loop {
             while let Some(number) = search.probe() {
-                search.note(number, self.version(number).await? > 0);
+                let exists = self.version(number).await? > 0;
+                search.note(number, exists);
+                if exists {
+                    found(number);
+                }
             }
             // A drainer must not put newer changes in the place of a lost segment.
             match self.segment_after(search.result()).await? {
@@ -89,21 +100,21 @@ impl Log<'_> {
         Ok(later.zip(versions).find(|(_, version)| *version > 0).map(|(number, _)| number))
     }
 
-    /// The first number whose segment is missing or fails the test, and the greatest timestamp before that segment.
+    /// The first number whose segment is missing or fails the test, and the segment before it, without its outboxes.
     pub(super) async fn search(
         &self,
         mut search: Search,
         test: impl Fn(&Segment) -> bool,
-    ) -> Result<(u64, u64), RequestError> {
-        let mut newest_ms = 0;
+    ) -> Result<(u64, Segment), RequestError> {
+        let mut last = Segment::default();
         while let Some(number) = search.probe() {
             let passed = self.segment(number).await?.filter(|(segment, _)| test(segment));
             search.note(number, passed.is_some());
             if let Some((segment, _)) = passed {
-                newest_ms = segment.newest_ms;
+                last = Segment { outboxes: Vec::new(), ..segment };
             }
         }
-        Ok((search.result(), newest_ms))
+        Ok((search.result(), last))
     }
 
     pub(super) async fn put(&self, key: Bytes, value: Bytes, version: Option<u64>) -> Result<(), RequestError> {

@@ -5,17 +5,21 @@
 //! ```
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, FIRST_SEGMENT, Lag, Segment, segment_key};
+use cartwheel::consensus::cdc::{
+    CLOCK_STEPS_KEY, CONTROL_KEY, ClockSteps, Control, Drainer, FIRST_SEGMENT, Lag, Search, Segment, segment_key,
+};
 use cartwheel::consensus::messages::transaction::{AddressedStep, Step};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{Operation, Put, QuorumOptions, RequestError, Watch};
 use cartwheel::message::encode;
+use cartwheel::time::WallTime;
 use cartwheel::version::RequestId;
 
 use super::log::Log;
@@ -25,12 +29,18 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The passes of one history.
 pub(super) struct Passes<'a> {
-    pub(super) watches: &'a Watches,
+    watches: &'a Watches,
     pub(super) log: Log<'a>,
-    pub(super) source: BucketId,
+    source: BucketId,
+    /// The end of the last clock step that is known to be stored.
+    noted_ms: AtomicU64,
 }
 
-impl Passes<'_> {
+impl<'a> Passes<'a> {
+    pub(super) fn new(watches: &'a Watches, log: Log<'a>, source: BucketId) -> Self {
+        Self { watches, log, source, noted_ms: AtomicU64::new(0) }
+    }
+
     /// The current policy of the bucket, unless this history has ended.
     pub(super) fn source(&self) -> Result<Arc<Bucket>, RequestError> {
         let ring = self.log.node.ring();
@@ -38,13 +48,13 @@ impl Passes<'_> {
         source.cloned().ok_or_else(|| RequestError::UnknownBucket { name: self.log.bucket.name.clone() })
     }
 
-    /// Finds the last segment, which is known to be at or above `least`.
-    pub(super) async fn load(&self, least: u64) -> Result<Drainer, RequestError> {
+    /// Finds the last segment, which is known to be at or above `least`. `progress` gets ever better values for that.
+    pub(super) async fn load(&self, least: u64, progress: impl Fn(u64)) -> Result<Drainer, RequestError> {
         let (control, version) = self.log.control().await?;
         if version == 0 {
             self.log.put(CONTROL_KEY, Control::NEW.encode(), Some(0)).await?;
         }
-        let last = self.log.end(control.first.max(least)).await? - 1;
+        let last = self.log.end(control.first.max(least), progress).await? - 1;
         let found = if last < FIRST_SEGMENT { Some((Segment::default(), 0)) } else { self.log.segment(last).await? };
         let (control, _) = self.log.control().await?;
         let is_retained = last.max(FIRST_SEGMENT) >= control.first;
@@ -86,12 +96,42 @@ impl Passes<'_> {
         };
         let is_caught_up = page.is_caught_up;
         let now = self.log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
-        if let Some(segment) = drainer.next_segment(&source, page, now)? {
+        let segment = drainer.next_segment(&source, page, now)?;
+        let reached_ms =
+            segment.as_ref().map_or(drainer.newest_ms, |segment| segment.newest_ms).max(drainer.control.floor_ms);
+        self.note_clock_step(drainer, reached_ms, now).await?;
+        if let Some(segment) = segment {
             let (number, control) = (drainer.last + 1, drainer.control);
             *known = None;
             *known = Some(self.append(&source, Drainer::after(number, &segment, control), &segment).await?);
         }
         Ok(is_caught_up)
+    }
+
+    /// Stores the range of a clock step, if the history has reached a time that lies ahead (rule 23).
+    async fn note_clock_step(&self, drainer: &Drainer, reached_ms: u64, now: WallTime) -> Result<(), RequestError> {
+        let max_offset = self.log.node.cluster_clock.max_offset().ok_or(RequestError::TimeUnverified)?;
+        let tolerance_ms = ClockSteps::tolerance_ms(max_offset);
+        let plausible_ms = now.0.saturating_add(tolerance_ms);
+        if reached_ms <= plausible_ms || reached_ms < self.noted_ms.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let (mut steps, version) = self.log.clock_steps().await?;
+        // Each closing raises the floor by a millisecond, which the range has room for.
+        let mut until_ms = reached_ms.saturating_add(tolerance_ms);
+        match steps.end_of(reached_ms) {
+            Some(end_ms) if steps.end_of(plausible_ms) == Some(end_ms) => until_ms = end_ms,
+            _ => {
+                let segments = Search::new(drainer.control.first, Some(drainer.last + 1));
+                let (_, last) = self.log.search(segments, |segment| segment.latest_ms() <= plausible_ms).await?;
+                let from_ms = last.latest_ms().max(drainer.control.dropped_ms).min(now.0);
+                steps.add((from_ms, until_ms));
+                self.log.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
+                tracing::warn!(history = self.log.bucket.name, from_ms, until_ms, "a history has times that lie ahead");
+            }
+        }
+        self.noted_ms.store(until_ms, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Puts the last segment of `drainer` if its number is free, and was never used (rules 2 and 5).

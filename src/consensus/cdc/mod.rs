@@ -6,12 +6,14 @@
 //!           ─► a page for a reader                                reader.rs
 //! ```
 
+mod clock_steps;
 mod drainer;
 mod reader;
 mod segment;
 #[cfg(test)]
 mod tests;
 
+pub use clock_steps::{CLOCK_STEPS_KEY, ClockSteps, SteadyTime};
 pub use drainer::{Drainer, Lag};
 pub use reader::{HistoryCursor, Reader};
 pub use segment::{Beginning, CONTROL_KEY, Control, FIRST_SEGMENT, Search, Segment, segment_key};

@@ -54,8 +54,13 @@ impl Segment {
         decode_value(value).map_err(RequestError::bad_reply)
     }
 
+    /// The segment's time, unless the log has seen a later one, as when the drainer's clock is behind.
+    pub fn latest_ms(&self) -> u64 {
+        self.written_ms.max(self.newest_ms).max(self.closed_ms)
+    }
+
     pub fn has_expired(&self, retention_ms: u64, now: WallTime) -> bool {
-        self.written_ms.saturating_add(retention_ms) < now.0
+        self.latest_ms().saturating_add(retention_ms) < now.0
     }
 
     /// The changes of the segment with this number, by their timestamps, which never fall within a key.

@@ -108,13 +108,18 @@ fn histories() -> Vec<Example> {
     let lagging_histories = vec![LaggingHistory { bucket: "orders".into(), lag_ms: 31_000, error: None }];
     let closed = |id, earliest_ms| ClosedHistory { id: BucketId(id), earliest_ms, end: 4 };
     let histories = vec![closed(8, Some(1_690_000_000_000)), closed(9, None)];
+    let present = HistoryClosed { time_ms: 1_700_000_000_000, histories, clock_steps_ms: Vec::new() };
     vec![
         request("from the oldest change", all.clone()),
         request("after a cursor", HistoryRead { cursor: "cursor".into(), ..all }),
         request("one key from a time", of_key),
         reply::<HistoryRead>("three changes", HistoryPage { changes, cursor: "cursor".into(), is_caught_up: true }),
         request("two buckets", HistoryClose { buckets: vec!["orders".into(), "stock".into()], backed_up_ms: 0 }),
-        reply::<HistoryClose>("one that has not begun", HistoryClosed { time_ms: 1_700_000_000_000, histories }),
+        reply::<HistoryClose>("one that has not begun", present.clone()),
+        reply::<HistoryClose>(
+            "after a step of the clocks",
+            HistoryClosed { clock_steps_ms: vec![(1_695_000_000_000, 1_695_003_600_000)], ..present },
+        ),
         reply::<BucketCreate>(
             "deleted",
             BucketDescription { bucket: bucket.deleted_at(cartwheel::time::WallTime(1_700_000_000_000)) },

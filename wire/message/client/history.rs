@@ -88,6 +88,9 @@ pub struct HistoryClosed {
     pub time_ms: u64,
     /// In the order of the request's buckets.
     pub histories: Vec<ClosedHistory>,
+    /// The ranges, without their bounds, in which the times of these histories are wrong, since the clocks were set back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub clock_steps_ms: Vec<(u64, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
