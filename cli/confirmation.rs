@@ -16,6 +16,10 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    pub fn is_given(self) -> bool {
+        self.yes
+    }
+
     /// Asks the user to type `word`, unless --yes is given. `effect` follows "this would".
     pub fn ask(self, effect: &str, word: &str) -> Result<(), UsageError> {
         self.ask_with(effect, "and can't be undone", word)

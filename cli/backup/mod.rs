@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use bytesize::ByteSize;
-use cartwheel_backup::{BackupError, Event, Host, Repository, Storage};
+use cartwheel_backup::{BackupError, Event, Host, Repository, Storage, WrongClocks};
 use clap::{Args, ValueHint};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use time::OffsetDateTime;
@@ -114,4 +114,18 @@ fn new_bar(action: &'static str, steps: usize) -> ProgressBar {
     let style = ProgressStyle::with_template("{prefix} {bar:30} {percent}% {msg}, {eta} left");
     let bar = ProgressBar::new(steps as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar.with_prefix(action).with_finish(ProgressFinish::AndClear)
+}
+
+// This struct has no doc comment, because clap would show that comment instead of the command's own help.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ClockOption {
+    /// Go by the times of the changes, although the cluster's clocks were wrong at the given time
+    #[arg(long)]
+    ignore_wrong_clocks: bool,
+}
+
+impl ClockOption {
+    pub fn rule(self) -> WrongClocks {
+        if self.ignore_wrong_clocks { WrongClocks::Ignore } else { WrongClocks::Refuse }
+    }
 }

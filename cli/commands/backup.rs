@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use cartwheel::message::client::ErrorKind;
 use cartwheel_backup::{BackupError, BackupOptions, Follower, PruneOptions, Pruned, Repository, Summary, Totals};
-use clap::{Args, Subcommand, ValueHint};
+use clap::{ArgGroup, Args, Subcommand, ValueHint};
 use serde::Serialize;
 
 use crate::backup::{self, Location};
@@ -44,12 +44,16 @@ enum Command {
         backup: Option<String>,
     },
     /// Delete old backups, and the files that no remaining backup uses
+    #[command(group = ArgGroup::new("kept").args(["keep_for", "keep"]).multiple(true).required(true))]
     Prune {
         #[command(flatten)]
         location: Location,
-        /// The number of complete backups to keep
+        /// Keep the backups that restore this much time before the newest one, such as 7d
+        #[arg(long, value_name = "DURATION", value_parser = cartwheel::units::duration)]
+        keep_for: Option<Duration>,
+        /// Keep at least this many complete backups, beside those that `backup follow` has created for a new or ended history
         #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, u32::MAX.into()))]
-        keep: u32,
+        keep: Option<u32>,
         /// Check only the file sizes of the newest complete backup, and not its checksums
         #[arg(long)]
         no_verify: bool,
@@ -101,7 +105,8 @@ struct Create {
 /// Keep adding the changes of all buckets with a history to the newest backup, so that a restore can reach any instant
 ///
 /// It creates a backup if TARGET has none, or if the cluster has other histories than the newest backup. It moves on to each
-/// new backup. It runs until it is stopped, and retries after an error.
+/// new backup. It runs until it is stopped, and retries after an error, unless that shows at the start that nothing
+/// can be stored.
 #[derive(Debug, Args)]
 struct Follow {
     #[command(flatten)]
@@ -152,8 +157,9 @@ impl Backup {
                 Command::Follow(follow) => follow.run(target).await,
                 Command::List { location } => list(&location.open(false)?, format).await,
                 Command::Verify { location, backup } => verify(&location.open(false)?, backup.as_deref(), format).await,
-                Command::Prune { location, keep, no_verify, dry_run } => {
-                    let options = PruneOptions { keep, verifies: !no_verify, is_dry_run: dry_run };
+                Command::Prune { location, keep_for, keep, no_verify, dry_run } => {
+                    let (keep, keep_for) = (keep.unwrap_or(1), keep_for.unwrap_or_default());
+                    let options = PruneOptions { keep, keep_for, verifies: !no_verify, is_dry_run: dry_run };
                     show_pruned(&cartwheel_backup::prune(&location.open(false)?, options).await?, dry_run, format)
                 }
                 Command::Delete { location, id } => {
@@ -214,7 +220,7 @@ impl Follow {
                         }
                         (failures, has_begun) = (0, true);
                     }
-                    // No retry mends a wrong location, key or role.
+                    // No retry mends a wrong location, key or role, or the lack of any history.
                     Err(error) if !has_begun && is_lasting(&error) => return Err(error),
                     Err(error) => {
                         pause = began.elapsed() + Self::BACKOFF_MAX.min(Duration::from_secs(1 << failures.min(6)));
@@ -232,7 +238,11 @@ impl Follow {
 fn is_lasting(error: &BackupError) -> bool {
     match error {
         BackupError::Request(error) => error.kind() == ErrorKind::NotAllowed,
-        BackupError::Encrypted { .. }
+        // S3 has been retried for minutes already.
+        BackupError::File { .. }
+        | BackupError::NothingToFollow
+        | BackupError::MixedClusters { .. }
+        | BackupError::Encrypted { .. }
         | BackupError::OtherCluster { .. }
         | BackupError::OtherFormat { .. }
         | BackupError::OfRelease01 { .. } => true,
@@ -308,13 +318,17 @@ fn state_of(summary: &Summary) -> String {
 
 fn show_pruned(pruned: &Pruned, is_dry_run: bool, format: Option<Format>) -> Result<(), Failure> {
     let [remove, keep, free] = if is_dry_run { ["Would remove", "keep", "free"] } else { ["Removed", "kept", "freed"] };
-    Ok(output::show(format, pruned, |Pruned { kept, removed, freed_bytes }| {
-        let totals = format!(
+    Ok(output::show(format, pruned, |Pruned { kept, removed, freed_bytes, earliest_ms }| {
+        let mut totals = format!(
             "{remove} {}, {keep} {}, and {free} {}.",
             output::counted(removed.len(), "backup"),
             kept.len(),
             size(*freed_bytes)
         );
+        if let Some(earliest) = earliest_ms.filter(|own| own.before != own.after) {
+            let (after, before) = (times::show(earliest.after), times::show(earliest.before));
+            totals += &format!("\nA restore then reaches back to {after}, instead of {before}.");
+        }
         removed.iter().fold(totals, |text, id| format!("{text}\n- {id}"))
     })?)
 }

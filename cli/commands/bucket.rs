@@ -5,7 +5,7 @@ use cartwheel::bucket::{Bucket as Policy, BucketDurability, RedisAtomicity, Valu
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::client::{BucketChange, BucketEdit, HistoryClose};
+use cartwheel::message::client::{BucketChange, BucketEdit};
 use cartwheel::ring::quorum::QuorumKind;
 use cartwheel::table::{IndexProjection, KeySchema};
 use cartwheel::units::{self, BadUnit};
@@ -363,9 +363,12 @@ async fn restorable(client: &Client, bucket: &Policy) -> Option<(u64, u64)> {
     if !bucket.has_history() {
         return None;
     }
-    let closed = client.ask(&HistoryClose { buckets: vec![bucket.name.clone()], backed_up_ms: 0 }).await;
+    let closed = cartwheel_backup::close_history(client, &bucket.name).await;
     let closed =
         closed.inspect_err(|error| output::note(&format!("the range of the history is unknown: {error}"))).ok()?;
+    for &(from_ms, until_ms) in &closed.clock_steps_ms {
+        output::note(&format!("warning: {}", cartwheel_backup::BackupError::ClockStep { from_ms, until_ms }));
+    }
     let Some(earliest_ms) = closed.histories.first()?.earliest_ms else {
         output::note(&cartwheel_backup::BackupError::NotBegun { bucket: bucket.name.clone() }.to_string());
         return None;

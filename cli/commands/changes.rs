@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use cartwheel::consensus::cdc::HistoryCursor;
-use cartwheel::message::client::HistoryClose;
+use cartwheel::message::client::ClosedHistory;
 use cartwheel_client::{Bytes, Change, ChangeCause, Value};
 use clap::Args;
 use serde::Serialize;
@@ -75,15 +75,20 @@ impl Changes {
                 stored = stored_cursor(path).map_err(failed("read a cursor from", path))?;
             }
             // With a cursor, an age would skip the changes since the last run.
-            history = match self.since {
-                Some(time) if stored.is_empty() => history.since(cartwheel_backup::time_of(time)),
-                _ => history.cursor(stored.clone()),
+            let since = self.since.filter(|_| stored.is_empty());
+            history = match since {
+                Some(time) => history.since(cartwheel_backup::time_of(time)),
+                None => history.cursor(stored.clone()),
             };
             let (mut end, mut outcome) = (u64::MAX, Ok(()));
-            if self.once {
-                let close = HistoryClose { buckets: vec![self.bucket.clone()], backed_up_ms: 0 };
-                match client.ask(&close).await {
-                    Ok(closed) => end = closed.histories.first().map_or(end, |history| history.end),
+            if self.once || since.is_some() {
+                match cartwheel_backup::close_history(&client, &self.bucket).await {
+                    Ok(closed) => {
+                        for history in closed.histories {
+                            note_if_younger(history, since);
+                            end = history.end;
+                        }
+                    }
                     // What a history that lags has already is still worth reading.
                     Err(error) if error.is_transient() => {
                         output::note("warning: the newest changes may be missing");
@@ -109,6 +114,16 @@ impl Changes {
                 }
             }
         })
+    }
+}
+
+fn note_if_younger(history: ClosedHistory, since: Option<u64>) {
+    match (since, history.earliest_ms) {
+        (Some(since), Some(earliest_ms)) if since < earliest_ms => {
+            output::note(&format!("warning: the history is complete only from {} on", times::show(earliest_ms)));
+        }
+        (Some(_), None) => output::note("warning: the history has not begun yet, so it may lack changes"),
+        _ => {}
     }
 }
 

@@ -40,6 +40,7 @@ mod slow;
 mod status;
 mod top;
 mod transact;
+mod undo;
 mod user;
 mod watch;
 
@@ -75,6 +76,7 @@ pub enum Command {
     Redis(OnCluster<redis::Redis>),
     Backup(OnCluster<backup::Backup>),
     Restore(OnCluster<restore::Restore>),
+    Undo(OnCluster<undo::Undo>),
     Explain(OnCluster<explain::Explain>),
     Bucket(OnCluster<bucket::Bucket>),
     Health(OnCluster<health::Health>),
@@ -127,6 +129,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Redis(on) => on.command.run(&on.target, format),
         Command::Backup(on) => on.command.run(&on.target, format),
         Command::Restore(on) => on.command.run(&on.target, format),
+        Command::Undo(on) => on.command.run(&on.target, format),
         Command::Explain(on) => on.command.run(&on.target, format),
         Command::Bucket(on) => on.command.run(&on.target, format),
         Command::Health(on) => on.command.run(&on.target, format),

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use cartwheel::message::client::UserDescription;
-use cartwheel_backup::{BackupError, Gap, RestoreOptions, Restored, RestoredHistory, Totals};
+use cartwheel_backup::{BackupError, Gap, HistoryOptions, RestoreOptions, Restored, RestoredHistory, Totals};
 use cartwheel_backup::{restore, restore_bucket, restore_history, restore_point};
 use clap::{Args, ValueHint};
 use serde::Serialize;
 
 use super::backup::{Report, size};
-use crate::backup::{self, Location, Terminal};
+use crate::backup::{self, ClockOption, Location, Terminal};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
@@ -26,7 +26,7 @@ use crate::times;
 /// compared with the backup. With --bucket, the other buckets keep serving.
 ///
 /// Without SOURCE, a bucket is restored from its history in the cluster: to the time of --at, or else as it was before its
-/// last deletion or truncation. Keep clients away from the new bucket until the command has ended.
+/// deletion or truncation. Keep clients away from the new bucket until the command has ended.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// A directory, or s3://BUCKET/PREFIX
@@ -42,6 +42,8 @@ pub struct Restore {
     /// such as 10m [default: the newest instant]
     #[arg(long, value_name = "TIME", value_parser = times::parse)]
     at: Option<u64>,
+    #[command(flatten)]
+    clocks: ClockOption,
     /// Restore only this bucket, which must be missing or empty in the cluster
     #[arg(long, conflicts_with = "resume")]
     bucket: Option<String>,
@@ -75,8 +77,7 @@ struct RestoreReport {
 }
 
 #[derive(Serialize)]
-struct HistoryReport<'a> {
-    bucket: &'a str,
+struct HistoryReport {
     #[serde(flatten)]
     restored: RestoredHistory,
     seconds: f64,
@@ -103,10 +104,12 @@ impl Restore {
         let (began, terminal, new_name) =
             (Instant::now(), Terminal::default(), self.new_name.as_deref().unwrap_or(name));
         let restored = connection::block_on(backup::on_cluster(target, async |cluster| {
-            restore_history(cluster, &terminal, (name, new_name), self.at, self.rate).await
+            let options = HistoryOptions { time_ms: self.at, wrong_clocks: self.clocks.rule(), rate: self.rate };
+            restore_history(cluster, &terminal, (name, new_name), options).await
         }))?;
-        let report = HistoryReport { bucket: new_name, restored, seconds: began.elapsed().as_secs_f64() };
-        Ok(output::show(format, &report, |HistoryReport { bucket, restored, seconds }| {
+        let report = HistoryReport { restored, seconds: began.elapsed().as_secs_f64() };
+        Ok(output::show(format, &report, |HistoryReport { restored, seconds }| {
+            let bucket = &restored.bucket;
             let Totals { records, corrected_keys, expired_values, .. } = restored.totals;
             let mut text = output::wrapped(&format!(
                 "Restored {} as it was at {} into {bucket}: copied {}, and undid the changes of {}, in {seconds:.1} s.",
@@ -132,6 +135,9 @@ impl Restore {
         };
         let report = connection::block_on(async {
             let (began, repository) = (Instant::now(), location.open(false)?);
+            if let Some(time_ms) = self.at {
+                self.clocks.rule().check_backups(&repository, time_ms).await?;
+            }
             let mut manifest = restore_point(&repository, self.backup.as_deref(), self.at).await?;
             let bucket = manifest.buckets.iter().find(|bucket| Some(&bucket.name) == self.bucket.as_ref());
             match bucket {
@@ -187,7 +193,7 @@ fn as_text(RestoreReport { report, added_users, missing, ended_ms }: &RestoreRep
     let mut lines = vec![report.as_text("restored")];
     for (name, time_ms) in ended_ms {
         lines.push(output::wrapped(&format!(
-            "But {name} is as it was at {}: it was later deleted or truncated, or lost its history. Later transactions lack their writes to it.",
+            "But {name} is as it was at {}: it was later deleted or truncated, or its history ended or lagged. Later transactions lack their writes to it.",
             times::show(*time_ms)
         )));
     }

@@ -56,6 +56,8 @@ pub enum UsageError {
     NeedsConfirmation { effect: String },
     #[error("the answer does not confirm the command: nothing was changed")]
     NotConfirmed,
+    #[error("--until is {until}, which is before --from, {from}: check both, with their dates; `--until 0s` is now")]
+    TimesReversed { from: String, until: String },
     #[error("the prefix is empty: to delete all keys, use `cartwheel bucket truncate`")]
     EmptyPrefix,
     #[error("nothing to change: `cartwheel bucket update --help` lists the options")]

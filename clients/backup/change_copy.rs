@@ -8,18 +8,21 @@ use cartwheel::bucket::Bucket;
 use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError,
+    ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError, Survey,
 };
 use cartwheel_client::{Client, Error};
 use tokio::time::{Instant, sleep};
 
 use crate::change_files::{ChangeFile, FILE_LEN, Redo, len_of};
 use crate::manifest::{BackupInstant, Manifest};
-use crate::{BackupError, Repository};
+use crate::{BackupError, Repository, clock_steps};
 
 /// How long a request is retried, which outlasts the failover of a proposer and the resolution of its transactions.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const EXTRA_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The time that a closing gets beyond the client's timeout. It takes some thirty round trips between the nodes.
+const CLOSING_TIME: Duration = Duration::from_secs(8);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -43,12 +46,21 @@ pub fn has_reached(page: &HistoryPage, bucket: &Bucket, end: u64) -> Result<bool
     Ok(segment >= end)
 }
 
+/// Closes the present in the history of one bucket, without retries beyond those of the client.
+pub async fn close_history(client: &Client, bucket: &str) -> Result<HistoryClosed, Error> {
+    client.ask_with_extra_time(&HistoryClose { buckets: vec![bucket.to_owned()], backed_up_ms: 0 }, CLOSING_TIME).await
+}
+
 impl Histories<'_> {
     pub async fn ask<M: Message>(self, message: &M) -> Result<M::Reply, Error> {
+        self.ask_within(message, Duration::ZERO).await
+    }
+
+    /// Gives the first attempt `extra` time, and each retry more, since a slow cluster may need it.
+    async fn ask_within<M: Message>(self, message: &M, extra: Duration) -> Result<M::Reply, Error> {
         let began = Instant::now();
         loop {
-            // A closing starts over with each attempt, so on a slow cluster only a longer attempt can succeed.
-            match self.client.ask_with_extra_time(message, began.elapsed().min(EXTRA_TIME_MAX)).await {
+            match self.client.ask_with_extra_time(message, EXTRA_TIME_MAX.min(extra + began.elapsed())).await {
                 Err(error) if error.is_transient() && began.elapsed() < self.patience => sleep(RETRY_PAUSE).await,
                 reply => return reply,
             }
@@ -57,7 +69,44 @@ impl Histories<'_> {
 
     pub async fn close(self, buckets: &[Bucket], backed_up_ms: u64) -> Result<HistoryClosed, Error> {
         let buckets = buckets.iter().map(|bucket| bucket.name.clone()).collect();
-        self.ask(&HistoryClose { buckets, backed_up_ms }).await
+        self.ask_within(&HistoryClose { buckets, backed_up_ms }, CLOSING_TIME).await
+    }
+
+    /// The names of the buckets whose histories lag, as far as the nodes tell.
+    pub async fn lagging(self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for member in self.client.ask(&Survey {}).await.unwrap_or_default() {
+            for history in member.status.map(|status| status.lagging_histories).unwrap_or_default() {
+                names.insert(history.bucket);
+            }
+        }
+        names
+    }
+
+    /// Closes the histories of `buckets`. If that fails, and works without those that lag, it removes these.
+    pub async fn close_unless_lagging(
+        self,
+        repository: &Repository,
+        buckets: &mut Vec<Bucket>,
+        backed_up_ms: u64,
+    ) -> Result<HistoryClosed, Error> {
+        let error = match self.close(buckets, backed_up_ms).await {
+            Err(error) if error.is_transient() => error,
+            closed => return closed,
+        };
+        let names = self.lagging().await;
+        let (lagging, others): (Vec<_>, Vec<_>) = buckets.iter().cloned().partition(|own| names.contains(&own.name));
+        if lagging.is_empty() || others.is_empty() {
+            return Err(error);
+        }
+        let closed = self.close(&others, backed_up_ms).await?;
+        for Bucket { name, .. } in lagging {
+            repository.note(&format!(
+                "warning: the history of {name} lags, so only the changes of the other buckets are copied: see `cartwheel health`"
+            ));
+        }
+        *buckets = others;
+        Ok(closed)
     }
 
     /// The time of a deleted bucket's last write, or `deleted_ms` if that is later. A deletion gets its time before the
@@ -83,11 +132,12 @@ impl Histories<'_> {
 
     /// The first change file of a backup whose copy begins now; `None` without a history that has begun.
     pub async fn begin(self, repository: &Repository, manifest: &Manifest) -> Option<ChangeFile> {
-        let buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| bucket.has_history()).cloned());
+        let mut buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| bucket.has_history()).cloned());
         if buckets.is_empty() {
             return None;
         }
-        let closed = self.close(&buckets, 0).await.inspect_err(|error| note_no_instant(repository, error)).ok()?;
+        let closed = self.close_unless_lagging(repository, &mut buckets, 0).await;
+        let closed = closed.inspect_err(|error| note_no_instant(repository, error)).ok()?;
         let mut cursors = Vec::new();
         for (bucket, ClosedHistory { id, earliest_ms, end }) in buckets.iter().zip(closed.histories) {
             if earliest_ms.is_none() {
@@ -109,13 +159,14 @@ impl Histories<'_> {
         mut file: ChangeFile,
     ) -> Result<Option<BackupInstant>, BackupError> {
         let is_followed = |bucket: &&Bucket| bucket.has_history() && file.has(bucket.id);
-        let buckets = Vec::from_iter(manifest.buckets.iter().filter(is_followed).cloned());
-        let ids = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.id));
-        file.cursors.retain(|(id, _)| ids.contains(id));
+        let mut buckets = Vec::from_iter(manifest.buckets.iter().filter(is_followed).cloned());
         if buckets.is_empty() {
             return Ok(None);
         }
-        let copied = match self.close(&buckets, 0).await {
+        let closed = self.close_unless_lagging(repository, &mut buckets, 0).await;
+        let ids = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.id));
+        file.cursors.retain(|(id, _)| ids.contains(id));
+        let copied = match closed {
             Ok(closed) => self.copy(repository, &manifest.id, &mut file, &buckets, &closed).await,
             Err(error) => Err(error.into()),
         };
@@ -142,6 +193,7 @@ impl Histories<'_> {
         buckets: &[Bucket],
         closed: &HistoryClosed,
     ) -> Result<(), BackupError> {
+        clock_steps::store(repository, &closed.clock_steps_ms).await?;
         let mut len = 0;
         for (bucket, history) in buckets.iter().zip(&closed.histories) {
             let Some(position) = file.cursors.iter().position(|(id, _)| *id == bucket.id) else {

@@ -138,10 +138,29 @@ pub enum BackupError {
         "{cause}: the time in the name of each change file before it can be restored with --at, and --partial restores the backup without its changes"
     )]
     BrokenChain { cause: String },
-    #[error(
-        "no bucket has a history that has begun: wait if one is new, or turn one on with `cartwheel bucket update NAME --history 7d`"
-    )]
+    #[error("no bucket has a history to follow: turn one on with `cartwheel bucket update NAME --history 7d`")]
     NothingToFollow,
+    #[error(
+        "the bucket {bucket:?} has no history, or is deleted, so its changes can't be undone: restore it from a backup, or see `cartwheel bucket list`"
+    )]
+    NothingToUndo { bucket: String },
+    #[error(
+        "--from is {}, and the history of {bucket:?} has {ranges}: choose a time in that range. `cartwheel restore --bucket {bucket}` undoes a truncation",
+        utc(*.from_ms)
+    )]
+    UndoOutsideHistory { bucket: String, from_ms: u64, ranges: String },
+    #[error("each history lags or has not begun: see `cartwheel health`")]
+    NothingBegun,
+    #[error(
+        "the cluster's clocks were set back, so the times of changes between {} and {} are wrong: choose the first of these times or an earlier one, or go by the wrong times with --ignore-wrong-clocks",
+        utc(*.from_ms), utc(*.until_ms)
+    )]
+    ClockStep { from_ms: u64, until_ms: u64 },
+    #[error(
+        "{bucket:?} was deleted or truncated several times: choose one of these with --bucket; `cartwheel bucket list` has their sizes{}",
+        String::from_iter(.deleted.iter().map(|(name, time_ms)| format!("\n  {name}, from {}", utc(*time_ms))))
+    )]
+    SeveralDeleted { bucket: String, deleted: Vec<(String, u64)> },
     #[error("the backup {backup} is not of one instant, so it can't be followed")]
     NoInstant { backup: String },
     #[error(
@@ -149,7 +168,7 @@ pub enum BackupError {
     )]
     NotAtInstant { backup: String, bucket: String },
     #[error(
-        "the backup {backup} has {bucket} only up to {}, since that bucket was later deleted or truncated, or lost its history: restore it to that time or an earlier one",
+        "the backup {backup} has {bucket} only up to {}, since that bucket was later deleted or truncated, or its history ended or lagged: restore it to that time or an earlier one",
         utc(*.time_ms)
     )]
     BucketEnded { backup: String, bucket: String, time_ms: u64 },

@@ -36,6 +36,14 @@ struct Followed {
     next: Option<ChangeFile>,
 }
 
+/// The histories that the followed chain lacks.
+enum Unfollowed {
+    /// A backup could have one of them at its instant.
+    Ready,
+    /// Those of these buckets, if any, which lag or have not begun.
+    Waiting(BTreeSet<BucketId>),
+}
+
 impl Follower {
     pub fn new(options: BackupOptions, interval: Duration) -> Self {
         Self { options, interval, followed: None }
@@ -50,11 +58,12 @@ impl Follower {
         if let Some(followed) = &self.followed {
             self.options.selection.clone_from(&followed.selection);
         }
-        if !self.lacks_a_history(histories).await? {
+        if let Unfollowed::Waiting(waiting) = self.survey(histories).await? {
             let Some(Followed { buckets, next: Some(file), .. }) = &self.followed else {
-                return Err(BackupError::NothingToFollow);
+                return Err(if waiting.is_empty() { BackupError::NothingToFollow } else { BackupError::NothingBegun });
             };
-            if buckets.iter().all(|bucket| file.has(*bucket)) {
+            // A history that lags gets a new backup once it has caught up.
+            if buckets.iter().all(|bucket| file.has(*bucket) || waiting.contains(bucket)) {
                 return Ok(file.closed_ms);
             }
         }
@@ -63,17 +72,22 @@ impl Follower {
         manifest.instant.map(|instant| instant.time_ms).ok_or(BackupError::NoInstant { backup: manifest.id })
     }
 
-    /// Whether a selected bucket has a history that has begun, and that the followed chain lacks. In the nodes' metric, the
-    /// age of such a history counts from its earliest time, unless a follower has stored a later instant.
-    async fn lacks_a_history(&self, histories: Histories<'_>) -> Result<bool, BackupError> {
+    /// Looks for histories of selected buckets that the followed chain lacks. In the nodes' metric, the age of such a
+    /// history counts from its earliest time, unless a follower has stored a later instant.
+    async fn survey(&self, histories: Histories<'_>) -> Result<Unfollowed, BackupError> {
         let (selection, next) = (&self.options.selection, self.followed.as_ref().and_then(|own| own.next.as_ref()));
         let mut lacking = histories.client.buckets().await?;
         lacking.retain(|own| {
             let is_selected = selection.is_empty() || selection.contains(&own.name);
             is_selected && own.has_history() && !own.is_deleted() && next.is_none_or(|file| !file.has(own.id))
         });
+        let waiting = Unfollowed::Waiting(lacking.iter().map(|own| own.id).collect());
+        if !lacking.is_empty() {
+            let lagging = histories.lagging().await;
+            lacking.retain(|own| !lagging.contains(&own.name));
+        }
         if lacking.is_empty() {
-            return Ok(false);
+            return Ok(waiting);
         }
         let closed = histories.close(&lacking, 0).await?;
         for (bucket, history) in lacking.iter().zip(&closed.histories) {
@@ -81,7 +95,8 @@ impl Follower {
                 histories.close(std::slice::from_ref(bucket), earliest_ms).await?;
             }
         }
-        Ok(closed.histories.iter().any(|history| history.earliest_ms.is_some()))
+        let has_begun = closed.histories.iter().any(|history| history.earliest_ms.is_some());
+        Ok(if has_begun { Unfollowed::Ready } else { waiting })
     }
 
     /// A backup of large data takes hours, so the chain of the previous backup goes on beside it.
@@ -160,15 +175,15 @@ impl Followed {
 
     /// Closes the chain's histories, and copies their changes.
     ///
-    /// The chain drops a history that has ended, and goes on with the others. A restore has such a bucket at the time of
+    /// The chain drops a history that has ended or lags, and goes on with the others. A restore has such a bucket at the time of
     /// the last file with its cursor, so a file ends after the last write of each deleted bucket.
     async fn extend(&mut self, histories: Histories<'_>, repository: &Repository) -> Result<(), BackupError> {
         let Some(file) = &self.next else {
             return Ok(());
         };
         let listed = histories.client.buckets().await?;
-        let buckets = Vec::from_iter(listed.iter().filter(|own| file.has(own.id) && own.has_history()).cloned());
-        let closed = histories.close(&buckets, file.closed_ms).await?;
+        let mut buckets = Vec::from_iter(listed.iter().filter(|own| file.has(own.id) && own.has_history()).cloned());
+        let closed = histories.close_unless_lagging(repository, &mut buckets, file.closed_ms).await?;
         let (mut readable, mut ends_ms) = (BTreeSet::new(), BTreeMap::new());
         for (bucket, history) in buckets.iter().zip(&closed.histories) {
             // A truncation has given the name to another bucket. The next list has the deleted bucket, with its last writes.

@@ -6,6 +6,7 @@
 //!   restore_bucket:  repository ─► verify ─► puts with new dots ─► a running cluster
 //!   follow:          histories ─► change_files ─► repository
 //!   restore_history: a bucket and its history ─► puts with new dots ─► the same cluster
+//!   undo:            a history ─► conditional puts of old values ─► its bucket
 //! ```
 //!
 //! The crate prints nothing, and asks its [`Host`] for the date. `manifest`, `slice_index`, `leaves` and `coverage`
@@ -17,6 +18,7 @@
 mod bucket_writer;
 mod change_copy;
 mod change_files;
+mod clock_steps;
 mod create;
 mod error;
 mod follow;
@@ -40,8 +42,11 @@ mod slice_reader;
 mod slice_records;
 mod slice_writer;
 mod transaction_activity;
+mod undo;
 mod verify;
 
+pub use change_copy::close_history;
+pub use clock_steps::WrongClocks;
 pub use create::{BackupOptions, create};
 pub use error::BackupError;
 pub use follow::Follower;
@@ -54,6 +59,7 @@ pub use prune::{PruneOptions, Pruned, delete, prune};
 pub use repository::Repository;
 pub use restore::{RestoreOptions, Restored, restore};
 pub use restore_bucket::{restore_bucket, values_of};
-pub use restore_history::{RestoredHistory, restore_history};
+pub use restore_history::{HistoryOptions, RestoredHistory, restore_history};
 pub use restore_point::{latest_instant, restore_point};
+pub use undo::{Damage, Undo, UndoMode, UndoState, UndoneKey};
 pub use verify::{Gap, verify};

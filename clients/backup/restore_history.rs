@@ -19,6 +19,7 @@ use serde::Serialize;
 use crate::bucket_writer::{BucketWriter, KeyWrite};
 use crate::change_copy::{Histories, PATIENCE, has_reached};
 use crate::change_files::{BATCH_LEN, len_of};
+use crate::clock_steps::WrongClocks;
 use crate::error::{BackupError, ranges_as_text};
 use crate::host::Host;
 use crate::item_value::ItemValue;
@@ -27,6 +28,8 @@ use crate::nodes::Target;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RestoredHistory {
+    /// The bucket that was written.
+    pub bucket: String,
     /// The bucket that was read, which may be a deleted one.
     pub source: String,
     /// The restored time, in milliseconds since 1970.
@@ -35,22 +38,30 @@ pub struct RestoredHistory {
     pub totals: Totals,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HistoryOptions {
+    /// `None` restores what the deletion or truncation of the bucket has removed.
+    pub time_ms: Option<u64>,
+    pub wrong_clocks: WrongClocks,
+    /// The most bytes per second.
+    pub rate: Option<NonZeroU64>,
+}
+
 /// Writes the keys that the bucket `name` had at a time into the bucket `new_name`, which is created, or must be empty.
-/// Without a time, it restores what the last deletion or truncation of the bucket has removed.
 ///
-/// It reads the whole bucket, and its history after the time. `rate` limits the bytes per second.
+/// It reads the whole bucket, and its history after the time.
 pub async fn restore_history(
     target: &Target<'_>,
     host: &dyn Host,
     (name, new_name): (&str, &str),
-    time_ms: Option<u64>,
-    rate: Option<NonZeroU64>,
+    HistoryOptions { time_ms, wrong_clocks, rate }: HistoryOptions,
 ) -> Result<RestoredHistory, BackupError> {
     let histories = Histories { client: target.client, patience: PATIENCE };
-    let (source, undo, before) = choose(histories, name, time_ms).await?;
+    let (source, undo, before) = choose(histories, name, time_ms, wrong_clocks).await?;
+    // No client can write a deleted bucket, so it gets its former name back.
+    let new_name = if new_name == source.name { source.original_name() } else { new_name };
     let mut writer = match BucketWriter::open(target, host, &source, new_name).await {
-        // After another truncation, the command would undo that one.
-        Err(BackupError::BucketNotEmpty { bucket }) if time_ms.is_none() && bucket == name => {
+        Err(BackupError::BucketNotEmpty { bucket }) if time_ms.is_none() && bucket == source.original_name() => {
             return Err(BackupError::WrittenSince { bucket });
         }
         writer => writer?,
@@ -73,7 +84,8 @@ pub async fn restore_history(
     let undoer = Undoer { histories, source: &source, undo, history: after };
     undoer.run(&mut writer, &meter).await.map_err(unread)?;
     drop(meter);
-    Ok(RestoredHistory { source: source.name.clone(), instant_ms: undo.time_ms(), totals: writer.finish().await? })
+    let (bucket, totals) = (new_name.to_owned(), writer.finish().await?);
+    Ok(RestoredHistory { bucket, source: source.name.clone(), instant_ms: undo.time_ms(), totals })
 }
 
 /// The changes that a restore undoes.
@@ -96,6 +108,7 @@ async fn choose(
     histories: Histories<'_>,
     name: &str,
     time_ms: Option<u64>,
+    wrong_clocks: WrongClocks,
 ) -> Result<(Bucket, Undo, ClosedHistory), BackupError> {
     let mut buckets = histories.client.buckets().await?;
     buckets.retain(|own| own.has_history() && (own.name == name || own.original_name() == name));
@@ -106,13 +119,20 @@ async fn choose(
         return Err(BackupError::NoHistory { bucket });
     }
     let Some(time_ms) = time_ms else {
-        let source = buckets.into_iter().rfind(Bucket::is_deleted).ok_or(BackupError::NotDeleted { bucket })?;
+        buckets.retain(Bucket::is_deleted);
+        // The newest may be what an interrupted restore has written, or what a second truncation has found.
+        if buckets.len() > 1 {
+            let deleted = buckets.iter().map(|own| (own.name.clone(), deleted_ms(own))).collect();
+            return Err(BackupError::SeveralDeleted { bucket, deleted });
+        }
+        let source = buckets.pop().ok_or(BackupError::NotDeleted { bucket })?;
         let closed = histories.close(std::slice::from_ref(&source), 0).await?.histories.pop();
         let history = closed.ok_or_else(|| BackupError::HistoryEnded { bucket: name.to_owned() })?;
         let undo = Undo::ExpiriesAfter(deleted_ms(&source).max(history.earliest_ms.unwrap_or(0)));
         return Ok((source, undo, history));
     };
     let (closed, mut ranges) = (histories.close(&buckets, 0).await?, Vec::new());
+    wrong_clocks.check(&closed.clock_steps_ms, time_ms)?;
     for (source, history) in buckets.into_iter().zip(closed.histories) {
         let Some(earliest_ms) = history.earliest_ms else {
             continue;

@@ -71,8 +71,6 @@ def test_the_pod_of_the_chart_follows(backed_up):
 @pytest.fixture
 def shop(site, tmp_path, monkeypatch):
     """A site with one node without TLS, whose DynamoDB port needs no signature."""
-    if not shutil.which("jq"):
-        pytest.skip("jq is not installed")
     monkeypatch.setenv("CARTWHEEL", str(PROGRAM))
     with LocalCluster(tmp_path / "node", nodes=1) as node:
         site.env["CARTWHEEL_ENDPOINTS"] = node.endpoints[0]
@@ -95,28 +93,27 @@ def write(site, values):
 
 def follow_the_runbook(site, variables, racing):
     """Writes the values `racing` just before the repair, and returns the keys that are left to the operator."""
-    names, *steps, repair = blocks(OPERATIONS, "a-deploy-has-damaged-data")
-    for step in steps:
-        site.run(f"{names}{variables}\n{step}")
+    names, check, repair = blocks(OPERATIONS, "a-deploy-has-damaged-data")
+    assert "damaged\t" in site.run(f"{names}{variables}\n{check}")
     write(site, racing)
-    site.run(repair)
-    return sorted((site.home / "by-hand.txt").read_text().splitlines())
+    return sorted(line.split("\t")[1] for line in site.run(f"{names}{variables}\n{repair}").splitlines())
 
 
-def test_the_runbook_repairs_a_bucket_and_keeps_all_good_writes(shop):
+def test_the_runbook_repairs_a_bucket_and_keeps_all_later_writes(shop):
     odd = "-it's $(odd)"
     shop.run("cartwheel bucket create orders --linearizable --history 1h")
-    write(shop, dict.fromkeys(["twice", "deleted", "untouched", "good", "good-first", "fixed", "raced", odd], "1"))
+    write(shop, dict.fromkeys(["twice", "deleted", "untouched", "fixed", "raced", "gone", odd], "1"))
     shop.run("cartwheel put orders expiring 1 --ttl 1h")
+    eventually(lambda: shop.run("cartwheel restore --bucket orders --at 0s --as begun"))
     began = now()
-    write(shop, {"good": "2", "good-first": "2", "twice": "NaN", "deleted": None})
-    write(shop, dict.fromkeys(["twice", "added", "good-first", "fixed", "raced", "gone", "expiring", odd], "NaN!"))
+    write(shop, {"twice": "NaN", "deleted": None})
+    write(shop, dict.fromkeys(["twice", "added", "fixed", "raced", "gone", "expiring", odd], "NaN!"))
     ended = now()
     write(shop, {"fixed": "3", "gone": None, "later": "NaN"})
 
     assert follow_the_runbook(shop, f"FROM={began} UNTIL={ended}", {"raced": "4"}) == ["fixed", "gone", "raced"]
     expected = dict.fromkeys(["twice", "deleted", "untouched", "expiring", odd], "1")
-    expected |= {"good": "2", "good-first": "2", "fixed": "3", "raced": "4", "later": "NaN"}
+    expected |= {"fixed": "3", "raced": "4", "later": "NaN"}
     keys = shop.run("cartwheel list orders").splitlines()
     assert {key: shop.run(f"cartwheel get -- orders {shlex.quote(key)}") for key in keys} == expected
     assert shop.json("get orders expiring")["expires_ms"][0] / 1000 == pytest.approx(time.time() + 3600, abs=600)
@@ -149,10 +146,10 @@ def test_the_runbook_repairs_a_table_and_keeps_the_types_of_its_items(shop):
     eventually(lambda: shop.run("cartwheel restore --bucket orders --at 0s --as begun"))
     write(shop, items({1: 10, 2: 20, 3: 30, 4: 40}))
     began = now()
-    write(shop, items({1: 0, 3: 0, 4: 41, 5: 0}) | {"ada/2": None})
-    variables = f"FROM={began} UNTIL={now()} DAMAGE='.new == null or .new.json.total == 0'"
+    write(shop, items({1: 0, 3: 0, 5: 0}) | {"ada/2": None})
+    variables = f"FROM={began} UNTIL={now()}"
 
-    assert follow_the_runbook(shop, variables, items({3: 31})) == ['{"customer":"ada","order":3}']
+    assert follow_the_runbook(shop, variables, items({3: 31})) == ["ada/3"]
     found = [json.loads(line)["Item"] for line in shop.run("cartwheel export orders -").splitlines()]
     found.sort(key=lambda each: each["order"]["N"])
-    assert found == [item(1, 10), item(2, 20), item(3, 31), item(4, 41)]
+    assert found == [item(1, 10), item(2, 20), item(3, 31), item(4, 40)]

@@ -46,7 +46,9 @@ async fn the_command_line_prints_each_change_once_until_the_history_ends() {
     on(&cluster, "put orders 8 open --ttl 1s").await.ok();
     changes(&orders, 4).await;
     assert_eq!(lines(&on(&cluster, &resume).await.ok()), ["write\t8\t-\topen", "expiry\t8\topen\t-"]);
-    assert_eq!(lines(&on(&cluster, "changes orders --once --key 7 --since 1h").await.ok()).len(), 2);
+    let recent = on(&cluster, "changes orders --once --key 7 --since 1h").await;
+    assert!(recent.stderr.contains("the history is complete only from"), "{}", recent.stderr);
+    assert_eq!(lines(&recent.ok()).len(), 2);
     assert_eq!(on(&cluster, "changes orders --once --since 2100-01-01T00:00:00Z").await.ok(), "");
 
     assert!(on(&cluster, "erase").await.ok().contains("The history of orders keeps its values"));
@@ -134,7 +136,11 @@ async fn a_bucket_is_restored_to_a_time_and_after_its_truncation_or_deletion() {
     assert_eq!(state(&cluster, "orders").await, "worse - 1 bad");
     assert!(on(&cluster, "restore --bucket orders").await.stderr.contains("has new keys since"));
 
-    all(&cluster, &["put orders b 2", "bucket delete orders --yes", "restore --bucket orders"]).await;
+    all(&cluster, &["put orders b 2", "bucket delete orders --yes"]).await;
+    let several = on(&cluster, "restore --bucket orders").await.failed(3);
+    let names = Vec::from_iter(several.split([' ', ',']).filter(|word| word.starts_with("@deleted.orders.")));
+    assert!(names.len() == 2 && names[0] == deleted, "{several}");
+    on(&cluster, &format!("restore --bucket {}", names[1])).await.ok();
     assert_eq!(state(&cluster, "orders").await, "worse 2 1 bad");
     assert!(
         cluster.client().await.buckets().await.unwrap().iter().any(|own| own.name == "orders" && own.has_history())
@@ -295,4 +301,87 @@ async fn a_followed_backup_has_the_time_just_before_a_truncation() {
     );
     on(&cluster, &format!("restore {location} --bucket orders --as after")).await.ok();
     assert_eq!(state(&cluster, "after").await, "- - 3 -");
+}
+
+#[tokio::test]
+async fn a_follower_that_can_store_nothing_ends_at_once() {
+    let (cluster, folder) = (Cluster::start().await, directory());
+    let [target, right, wrong] =
+        ["target", "right", "wrong"].map(|name| folder.path().join(name).display().to_string());
+    assert!(on(&cluster, &format!("backup follow {target}")).await.failed(3).contains("no bucket has a history"));
+    for key in [&right, &wrong] {
+        on(&cluster, &format!("backup key {key}")).await.ok();
+    }
+    let create = format!("backup create {target} --key-file {right}");
+    all(&cluster, &["bucket create orders --linearizable --history 7d", &create]).await;
+    assert!(on(&cluster, &format!("backup follow {target} --key-file {wrong}")).await.failed(3).contains("decrypts"));
+}
+
+#[tokio::test]
+async fn the_backups_after_truncations_push_no_scheduled_backup_out() {
+    let (cluster, folder) = (Cluster::start().await, directory());
+    let location = folder.path().display().to_string();
+    let create = format!("backup create {location}");
+    all(&cluster, &["bucket create orders --linearizable --history 7d", "put orders a 1"]).await;
+    mark(&cluster, "orders").await;
+    all(&cluster, &[&create]).await;
+    let mut newest = on(&cluster, &format!("{create} -o json")).await.json()["backup"].take();
+    for _ in 0..2 {
+        all(&cluster, &["bucket truncate orders --yes", "put orders a 2"]).await;
+        follow_until(&cluster, &location, &mark(&cluster, "orders").await).await;
+        // If the follower was stopped before the end of its backup, this one takes its place.
+        let listed = on(&cluster, &format!("backup list {location} -o json")).await.json();
+        if listed[0]["state"] != "complete" || listed[0]["backup"] == newest {
+            all(&cluster, &[&create]).await;
+        }
+        newest = on(&cluster, &format!("backup list {location} -o json")).await.json()[0]["backup"].take();
+    }
+    let removed = async |rule: &str| {
+        let pruned = on(&cluster, &format!("backup prune {location} {rule} --dry-run -o json")).await.json();
+        Vec::from_iter(pruned["removed"].as_array().unwrap().iter().map(|id| id.as_str().unwrap()[..2].to_owned()))
+    };
+    for rule in ["--keep 2", "--keep-for 1h", "--keep-for 1h --keep 1"] {
+        assert!(!removed(rule).await.contains(&"1-".to_owned()));
+    }
+    assert!(removed("--keep 1").await.contains(&"1-".to_owned()));
+    assert!(on(&cluster, &format!("backup prune {location} --keep 1")).await.ok().contains("then reaches back to"));
+}
+
+#[tokio::test]
+async fn an_undo_brings_back_whole_values_and_keeps_the_writes_after_its_range() {
+    let cluster = Cluster::start().await;
+    all(&cluster, &["bucket create orders --linearizable --history 7d", "put orders b 1", "put orders c 1"]).await;
+    let orders = cluster.client().await.bucket("orders");
+    orders
+        .put("a", "1")
+        .content_type("text/x-order")
+        .metadata("by", "ada")
+        .ttl(Duration::from_secs(900))
+        .await
+        .unwrap();
+    let good = orders.get("a").await.unwrap().values;
+    mark(&cluster, "orders").await;
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    let from = mark(&cluster, "orders").await;
+    all(
+        &cluster,
+        &["put orders a bad", "put orders a worse", "delete orders b", "put orders c bad", "put orders d bad"],
+    )
+    .await;
+    let undo = format!("undo orders --from {from} --until {}", mark(&cluster, "orders").await);
+    all(&cluster, &["put orders c 2"]).await;
+
+    let shown = on(&cluster, &format!("{undo} --dry-run")).await.ok();
+    assert_eq!(shown, "damaged\ta\t1\tworse\ndamaged\tb\t1\t-\nchanged_since\tc\t1\t2\ndamaged\td\t-\tbad\n");
+    assert!(on(&cluster, &undo).await.failed(2).contains("--yes"));
+    assert_eq!(on(&cluster, &format!("{undo} --key d --yes")).await.ok(), "undone\td\t-\tbad\n");
+    assert_eq!(state(&cluster, "orders").await, "worse - 2 -");
+    for summary in ["2 keys undone", "3 keys with the earlier value already"] {
+        assert!(on(&cluster, &format!("{undo} --yes")).await.failed(3).contains(summary));
+        assert_eq!(state(&cluster, "orders").await, "1 1 2 -");
+    }
+    assert_eq!(orders.get("a").await.unwrap().values, good);
+    assert!(on(&cluster, "undo orders --from 1h --until 0s --yes").await.failed(3).contains("has only"));
+    assert!(on(&cluster, "undo orders --from 0s --until 1h --yes").await.failed(2).contains("before --from"));
+    assert!(on(&cluster, &format!("{undo} --key typo --yes")).await.failed(1).contains("typo was not changed"));
 }

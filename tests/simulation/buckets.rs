@@ -234,6 +234,26 @@ fn a_follower_goes_on_copying_changes_while_it_creates_a_backup() {
 }
 
 #[test]
+fn a_history_is_restored_and_followed_between_distant_nodes() {
+    crate::seeds::assert_clean(crate::cases::history_restores::between_distant_nodes);
+}
+
+#[test]
+fn clocks_that_were_all_ahead_purge_no_bucket_and_spoil_no_restore() {
+    crate::seeds::assert_clean(crate::cases::history_restores::after_clocks_ahead);
+}
+
+#[test]
+fn the_largest_values_do_not_stop_a_history() {
+    crate::seeds::assert_clean(crate::cases::history_restores::of_the_largest_values);
+}
+
+#[test]
+fn a_history_that_lags_does_not_stop_the_follower_of_the_others() {
+    crate::seeds::assert_clean(crate::cases::history_restores::beside_a_lagging_history);
+}
+
+#[test]
 fn no_increment_waits_for_a_bucket_that_was_truncated() {
     crate::seeds::assert_clean(crate::cases::truncations::beside_increments);
 }

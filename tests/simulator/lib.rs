@@ -62,9 +62,9 @@ mod time;
 mod trace;
 
 pub use clients::{
-    Call, ClientResult, Cluster, DYNAMODB_PORT, Failure, REDIS_PORT, RecordedBucket, RecordedClient, RetryPolicy, Sdk,
-    WriteJournal, back_up_beside_writes, change_layouts, change_member, check_tail_latency, follow_after_lost_files,
-    follow_beside_a_backup, follow_ending_histories, table_definition, work,
+    BackupMachine, Call, ClientResult, Cluster, DYNAMODB_PORT, Failure, REDIS_PORT, RecordedBucket, RecordedClient,
+    RetryPolicy, Sdk, WriteJournal, back_up_beside_writes, change_layouts, change_member, check_tail_latency,
+    follow_after_lost_files, follow_beside_a_backup, follow_ending_histories, table_definition, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

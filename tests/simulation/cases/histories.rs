@@ -13,7 +13,7 @@ use cartwheel_simulation::{
 use futures::future::{join, join_all, try_join, try_join_all};
 
 /// Each transaction writes both buckets, and only the first is closed.
-const BUCKETS: [&str; 2] = ["orders", "stock"];
+pub(super) const BUCKETS: [&str; 2] = ["orders", "stock"];
 
 const END: Duration = secs(14);
 
@@ -137,7 +137,7 @@ async fn create_bucket(client: &Client, name: &str) -> Result<BucketPolicy, Erro
 }
 
 /// Returns a client of each node.
-async fn create_buckets(cluster: &Cluster) -> Result<Vec<Client>, Error> {
+pub(super) async fn create_buckets(cluster: &Cluster) -> Result<Vec<Client>, Error> {
     let mut clients = Vec::new();
     for node in 1..=3 {
         clients.push(cluster.client_of([node], 4).await.unrecorded().clone());
@@ -151,7 +151,7 @@ async fn create_buckets(cluster: &Cluster) -> Result<Vec<Client>, Error> {
 }
 
 /// The checker does not know these buckets: each case checks its own promise.
-async fn purge_buckets(client: &Client) -> ClientResult {
+pub(super) async fn purge_buckets(client: &Client) -> ClientResult {
     for name in BUCKETS {
         client.delete_bucket(name).await?;
     }

@@ -27,6 +27,7 @@ pub mod generations;
 pub mod gray_failures;
 pub mod hints;
 pub mod histories;
+pub mod history_restores;
 pub mod interleavings;
 pub mod interrupted_transfers;
 pub mod keys;

@@ -175,6 +175,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CommitBelowTheFloor, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::KeepAClosedTimestamp, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::CloseBelowTheNewestChange, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::OverlookAClockStep, In(cases::history_restores::after_clocks_ahead)),
+    (PlantedBug::PurgeByAJumpedClock, In(cases::history_restores::after_clocks_ahead)),
     (PlantedBug::UndoOnlyUntilTheCopy, Only(&[History, NewestVersion, Fault(Hold)])),
     (PlantedBug::WriteADeletedBucket, In(cases::histories::written_after_a_missed_truncation)),
     (PlantedBug::StreamUnchangedItems, Only(&[History, NewestVersion, DynamoDb])),

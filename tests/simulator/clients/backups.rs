@@ -121,7 +121,12 @@ impl Operator<'_> {
 
     /// Whatever the dates of the backups, the newest one stays intact.
     async fn prune(&self, newest: &Manifest, dice: &mut Dice) {
-        let options = PruneOptions { keep: 1 + dice.below(2) as u32, verifies: true, is_dry_run: false };
+        let options = PruneOptions {
+            keep: 1 + dice.below(2) as u32,
+            keep_for: Duration::ZERO,
+            verifies: true,
+            is_dry_run: false,
+        };
         let pruned = self.run("command: backup prune", cartwheel_backup::prune(self.repository, options)).await;
         if pruned.is_none() || self.repository.finished(None).await.ok().as_ref() != Some(newest) {
             self.cluster.fail("a prune has failed, or has removed the newest backup");
@@ -203,14 +208,15 @@ pub(super) async fn run<T>(
 }
 
 /// The machine of the operator, whose date jumps by years.
-pub(super) struct Machine {
+pub struct Machine {
     cluster: Cluster,
     files: RefCell<BTreeMap<String, Bytes>>,
     dice: RefCell<Dice>,
 }
 
 impl Machine {
-    pub(super) fn new(cluster: &Cluster) -> Rc<Self> {
+    /// A machine without files.
+    pub fn new(cluster: &Cluster) -> Rc<Self> {
         let dice = cluster.named(format!("date of {}", cluster.name())).dice().into();
         Rc::new(Self { cluster: cluster.clone(), files: RefCell::default(), dice })
     }

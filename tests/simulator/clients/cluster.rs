@@ -134,7 +134,7 @@ impl Cluster {
     }
 
     /// A builder for the nodes that may serve.
-    pub(crate) fn builder(&self) -> ClientBuilder {
+    pub fn builder(&self) -> ClientBuilder {
         let endpoints = self.serving().into_iter().map(|node| client_address(&self.addresses, node));
         self.builder_with(&self.next_entropy()).endpoints(endpoints).cluster(CLUSTER)
     }

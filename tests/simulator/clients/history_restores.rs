@@ -12,7 +12,8 @@ use cartwheel::key::BucketId;
 use cartwheel::message::client::{Get, HistoryClose, QuorumOptions};
 use cartwheel::time::WallTime;
 use cartwheel_backup::{
-    BackupError, BackupOptions, Follower, Manifest, PruneOptions, Repository, RestoreOptions, Target, ms_of,
+    BackupError, BackupOptions, Follower, HistoryOptions, Manifest, PruneOptions, Repository, RestoreOptions, Target,
+    WrongClocks, ms_of,
 };
 use cartwheel_client::{BucketPolicy, BucketUpdate, Bytes, Change, ChangeCause, Client, Error};
 use futures::future::{join, join_all, try_join_all};
@@ -52,11 +53,14 @@ pub(super) async fn restore(cluster: Cluster, until: Duration) {
         let Some(client) = connect(&cluster, &mut dice).await else { continue };
         let Ok(before) = client.buckets().await else { continue };
         let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
-        let has_deleted = before.iter().any(|own| own.is_deleted() && own.original_name() == AUDITED);
+        let deleted = before.iter().rfind(|own| own.is_deleted() && own.original_name() == AUDITED);
         let now_ms = cartwheel_backup::now_ms(&client);
-        let time_ms = (!has_deleted || dice.one_in(2)).then(|| now_ms.saturating_sub(dice.below(3_000)));
+        let time_ms = (deleted.is_none() || dice.one_in(2)).then(|| now_ms.saturating_sub(dice.below(3_000)));
         let (copy, since) = (format!("audited-copy-{number}"), cluster.now());
-        let command = cartwheel_backup::restore_history(&target, &*machine, (AUDITED, &copy), time_ms, None);
+        let name = deleted.filter(|_| time_ms.is_none()).map_or(AUDITED, |own| &own.name);
+        // The cut goes by the timestamps too, so wrong clocks don't matter.
+        let options = HistoryOptions { time_ms, wrong_clocks: WrongClocks::Ignore, rate: None };
+        let command = cartwheel_backup::restore_history(&target, &*machine, (name, &copy), options);
         let what =
             if time_ms.is_some() { "command: restore to a time" } else { "command: restore of a deleted bucket" };
         if let Some(report) = run(&cluster, what, command).await
@@ -89,8 +93,8 @@ pub(super) async fn back_up(cluster: Cluster, until: Duration) {
                     .await
             }
             2 => {
-                _ = cartwheel_backup::prune(&repository, PruneOptions { keep: 1, verifies: true, is_dry_run: false })
-                    .await
+                let options = PruneOptions { keep: 1, keep_for: Duration::ZERO, verifies: true, is_dry_run: false };
+                _ = cartwheel_backup::prune(&repository, options).await
             }
             _ => {}
         }

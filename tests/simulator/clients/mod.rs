@@ -38,6 +38,7 @@ mod worker;
 mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
+pub use backups::Machine as BackupMachine;
 pub use cluster::{ClientResult, Cluster};
 pub use dynamodb::{Call, DYNAMODB_PORT, Failure, Sdk, table_definition};
 pub(crate) use greedy::flood;
