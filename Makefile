@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -
 OPTIMISED := --config .cargo/simulator.toml $(TESTED)
 SIMULATED := $(OPTIMISED) --test simulation
 
-# An eighth of the planted bugs, chosen by the commit.
+# An eighth of the planted bugs, and a quarter of the first seeds, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
 
 .PHONY: help demo extension setup tools install release dist measure test test-units test-processes test-python test-idle test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
@@ -67,15 +67,15 @@ doc: setup ## build the documentation, with warnings denied
 test: setup ## run the tests in Rust that need no optimised build; faster where cargo-nextest is installed
 	cargo test $(TESTED) --no-run
 	@scripts/steps test-units test-processes
-	@echo '`make check` adds the tests in Python, the simulated scenarios, the first seeds of the random mix, an eighth of the planted bugs, and the lints.'
+	@echo '`make check` adds the tests in Python, the simulated scenarios, 25 seeds of the random mix, an eighth of the planted bugs, and the lints.'
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
 # same time: the lints use the core that is idle while the simulator compiles.
-check: ## what CI runs: the demo, `make test`, the tests in Python, scenarios, the first seeds of the mix, an eighth of the planted bugs, lints
+check: ## what CI runs: the demo, `make test`, the tests in Python, scenarios, 25 seeds of the mix, an eighth of the planted bugs, lints
 	@SHARE=$(ROTATING_SHARE) scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted
-	@echo '`make check-all` adds the other planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
+	@echo '`make check-all` adds the other seeds and planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
 
-check-all: ## before a release: `make check` with all planted bugs, instruction counts, API documentation and dynoxide
+check-all: ## before a release: `make check` with 100 seeds, all planted bugs, instruction counts, API documentation and dynoxide
 	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted ratchet+doc
 
 test-units: setup ## run the tests of `make test` that start no program
@@ -110,8 +110,8 @@ scale: ## count the costs of a node in simulated clusters of 30 and 300 nodes; N
 scenarios: simulator ## run the directed scenarios: RUNS=5 seeds of each; ONLY=hints filters by test name
 	$(if $(RUNS),CARTWHEEL_SEEDS=$(RUNS)) cargo test $(SIMULATED) $(if $(RUNS),--test simulated) -- --quiet $(ONLY)
 
-sim-short: simulator ## simulate the first seeds of the random mix
-	cargo test $(SIMULATED) mix:: -- --ignored
+sim-short: simulator ## simulate the first hundred seeds of the random mix, and check that they send every message
+	CARTWHEEL_SHARE=$(SHARE) cargo test $(SIMULATED) mix:: -- --ignored
 
 planted: simulator ## check that a test catches each planted bug: BUG=SkipTheSync for one, SHARE=3/8 for an eighth
 	$(if $(BUG),,cargo test $(TESTED) --test process planted:: -- --ignored)

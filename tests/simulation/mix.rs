@@ -71,6 +71,12 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
     };
     let all: Features = Feature::all().filter(is_wanted).collect();
     let cores = available_parallelism().map_or(1, usize::from);
+    // `make check` runs a quarter of the seeds, which need not send everything.
+    if let Some((share, _)) = std::env::var("CARTWHEEL_SHARE").unwrap_or_default().split_once('/') {
+        let first = 1 + share.parse::<u64>().unwrap() % 4 * (SEEDS / 4);
+        let totals = campaign(first..first + SEEDS / 4, cores, simulation, |report| _ = report.assert_clean());
+        return assert!(totals.red.is_empty() && totals.runs == SEEDS / 4);
+    }
     let totals = campaign(1..1 + SEEDS, cores, simulation, |report| _ = report.assert_clean());
     assert!(totals.red.is_empty() && totals.runs == SEEDS);
     assert_eq!(totals.never_happened(), [""; 0], "no run saw these");
