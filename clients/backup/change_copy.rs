@@ -21,8 +21,8 @@ use crate::{BackupError, Repository, clock_steps};
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const EXTRA_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// The time that a closing gets beyond the client's timeout. It takes some thirty round trips between the nodes.
-const CLOSING_TIME: Duration = Duration::from_secs(8);
+/// The time that a closing gets beyond the client's timeout. Beside writes it takes some sixty round trips between the nodes.
+const CLOSING_TIME: Duration = Duration::from_secs(20);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 

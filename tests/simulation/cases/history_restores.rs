@@ -108,6 +108,7 @@ pub fn between_distant_nodes(seed: u64) -> Simulation {
             cluster.sleep(millis(50)).await;
         }
         let time_ms = operator.write("key", "good").await?;
+        operator.follow().await?;
         cluster.inject(cluster.now(), Fault::FixLatency(links(&[1, 2], &[3]), millis(75)));
         cluster.inject(cluster.now(), Fault::FixLatency(links(&[1], &[2]), millis(75)));
         cluster.sleep(secs(5)).await;
