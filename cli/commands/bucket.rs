@@ -245,7 +245,7 @@ impl Doomed {
         let name = &self.name;
         output::note(&output::wrapped(&match before {
             Some(bucket) if bucket.has_history() && !bucket.is_deleted() && !self.purge => format!(
-                "The keys stay on the disks for {}: `cartwheel restore --bucket {name}` brings them back, and `cartwheel bucket delete {}` frees the space.",
+                "The keys stay on the disks for {}: `cartwheel restore --bucket {name}` brings them back, or lists the choices after several deletions, and `cartwheel bucket delete {}` frees the space.",
                 humantime::format_duration(std::time::Duration::from_millis(bucket.history_ms)),
                 bucket.deleted_at(cartwheel::time::WallTime::UNKNOWN).name
             ),

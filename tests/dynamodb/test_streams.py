@@ -3,6 +3,7 @@
 # The tests state the expected records themselves. moto 5.2 is no oracle: its streams show cancelled transactions.
 
 import json
+import re
 import time
 
 import pytest
@@ -241,8 +242,11 @@ def test_no_old_arn_serves_a_truncated_deleted_or_restored_table(tmp_path):
 
         client.delete_table(TableName="orders")
         assert (client.list_tables()["TableNames"], streams.list_streams()["Streams"]) == ([], [])
-        for name, source in [("undeleted", []), ("copied", [backup])]:
-            node.run("restore", *source, "--bucket=orders", f"--as={name}")
+        with pytest.raises(RuntimeError, match="several times") as refusal:
+            node.run("restore", "--bucket=orders")
+        deleted = re.findall(r"@deleted\.orders\.\w+", str(refusal.value))[-1]
+        for name, source in [("undeleted", [f"--bucket={deleted}"]), ("copied", [backup, "--bucket=orders"])]:
+            node.run("restore", *source, f"--as={name}")
             assert (scan(client, name), arn_of(client, name)) == ([new], None)
 
     with LocalCluster(tmp_path / "empty", nodes=1, settings=SMALL_CLUSTER) as node:

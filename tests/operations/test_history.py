@@ -149,7 +149,7 @@ def test_the_runbook_repairs_a_table_and_keeps_the_types_of_its_items(shop):
     write(shop, items({1: 0, 3: 0, 5: 0}) | {"ada/2": None})
     variables = f"FROM={began} UNTIL={now()}"
 
-    assert follow_the_runbook(shop, variables, items({3: 31})) == ["ada/3"]
+    assert follow_the_runbook(shop, variables, items({3: 31})) == ['{"customer":"ada","order":3}']
     found = [json.loads(line)["Item"] for line in shop.run("cartwheel export orders -").splitlines()]
     found.sort(key=lambda each: each["order"]["N"])
     assert found == [item(1, 10), item(2, 20), item(3, 31), item(4, 40)]
