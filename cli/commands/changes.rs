@@ -75,7 +75,7 @@ impl Changes {
                 stored = stored_cursor(path).map_err(failed("read a cursor from", path))?;
             }
             // With a cursor, an age would skip the changes since the last run.
-            let since = self.since.filter(|_| stored.is_empty());
+            let since = if stored.is_empty() { self.since } else { None };
             history = match since {
                 Some(time) => history.since(cartwheel_backup::time_of(time)),
                 None => history.cursor(stored.clone()),

@@ -177,7 +177,10 @@ pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pru
     if options.is_dry_run {
         return Ok(sweep.totals());
     }
-    if let Some(newest) = kept.newest.filter(|_| options.verifies && !sweep.pruned.removed.is_empty()) {
+    if options.verifies
+        && !sweep.pruned.removed.is_empty()
+        && let Some(newest) = kept.newest
+    {
         verify(repository, &newest, None).await?;
     }
     sweep.finish(repository).await

@@ -131,7 +131,9 @@ impl<'a> Undo<'a> {
         mut report: impl FnMut(UndoneKey) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut cursor, mut left) = (Some(Bytes::new()), self.keys.len());
-        while let Some(next) = cursor.take().filter(|_| left > 0) {
+        while left > 0
+            && let Some(next) = cursor
+        {
             let mut changes;
             (changes, cursor) = self.read(next).await.map_err(BackupError::from)?;
             changes.retain(|change| self.keys.get(&change.key).is_some_and(|own| own.first == change.position));
@@ -194,7 +196,8 @@ impl Damage {
         let (is_bad, is_expiry) = (time_ms <= self.until_ms, cause == ChangeCause::Expiry);
         if let Some(changed) = keys.get_mut(&key) {
             // An expiry is no write: the deploy may have set it.
-            changed.version = changed.version.filter(|_| is_bad || is_expiry).map(|_| new_version);
+            let is_written_since = changed.version.is_none() || !is_bad && !is_expiry;
+            changed.version = if is_written_since { None } else { Some(new_version) };
             changed.expires_ms = expires_ms;
         } else if is_bad
             && !is_expiry

@@ -200,7 +200,7 @@ pub(super) fn check_store(store: &Store, bucket: &Bucket) -> Result<(), RequestE
 
 pub(super) fn check_value(value: &[u8], bucket: &Bucket) -> Result<(), RequestError> {
     let (len, limit) = (value.len() as u64, u64::from(bucket.value_len_max));
-    // A change that no segment could hold would stop its history for good.
+    // The drainer retries a refused segment for ever, so a limit on segments would block the history.
     if len > limit && !bucket.holds_history() {
         return Err(RequestError::ValueTooLarge { len, limit });
     }

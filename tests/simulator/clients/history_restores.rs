@@ -57,7 +57,7 @@ pub(super) async fn restore(cluster: Cluster, until: Duration) {
         let now_ms = cartwheel_backup::now_ms(&client);
         let time_ms = (deleted.is_none() || dice.one_in(2)).then(|| now_ms.saturating_sub(dice.below(3_000)));
         let (copy, since) = (format!("audited-copy-{number}"), cluster.now());
-        let name = deleted.filter(|_| time_ms.is_none()).map_or(AUDITED, |own| &own.name);
+        let name = if let (Some(deleted), None) = (deleted, time_ms) { &deleted.name } else { AUDITED };
         // The cut goes by the timestamps too, so wrong clocks don't matter.
         let options = HistoryOptions { time_ms, wrong_clocks: WrongClocks::Ignore, rate: None };
         let command = cartwheel_backup::restore_history(&target, &*machine, (name, &copy), options);
