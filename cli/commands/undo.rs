@@ -95,7 +95,13 @@ impl Undo {
                 let mut counts = Counts::default();
                 let report = |key: UndoneKey| {
                     *counts.0.entry(key.state).or_default() += 1;
-                    Ok::<_, Failure>(output::line(&line(&view, &key, format)?)?)
+                    match output::line(&line(&view, &key, format)?) {
+                        // Other commands succeed when their reader leaves, but here keys would stay damaged.
+                        Err(cause) if cause.kind() == io::ErrorKind::BrokenPipe && !self.dry_run => {
+                            Err(Failure::UndoReaderGone)
+                        }
+                        printed => printed.map_err(Failure::Output),
+                    }
                 };
                 undo.run(mode, report).await?;
                 if counts.0.is_empty() {

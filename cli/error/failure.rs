@@ -103,6 +103,8 @@ pub enum Failure {
     NotExplained,
     #[error("export incomplete: the reader closed the pipe")]
     ReaderGone,
+    #[error("undo incomplete: the reader closed the pipe. Run the command again, with its output in a file")]
+    UndoReaderGone,
     /// The journal file does not belong to this import.
     #[error("{0}")]
     Journal(#[from] JournalError),

@@ -1,5 +1,6 @@
 //! The history of a bucket through the command line and the client library.
 
+use std::process::Stdio;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use cartwheel::message::client::HistoryClose;
@@ -7,7 +8,7 @@ use cartwheel_client::{Bucket, Change};
 use futures::future::join_all;
 
 use crate::cluster::{Cluster, directory};
-use crate::command::{Ended, run};
+use crate::command::{Ended, program, run};
 
 async fn on(cluster: &Cluster, words: &str) -> Ended {
     let endpoint = cluster.endpoint(1);
@@ -374,6 +375,12 @@ async fn an_undo_brings_back_whole_values_and_keeps_the_writes_after_its_range()
     let shown = on(&cluster, &format!("{undo} --dry-run")).await.ok();
     assert_eq!(shown, "damaged\ta\t1\tworse\ndamaged\tb\t1\t-\nchanged_since\tc\t1\t2\ndamaged\td\t-\tbad\n");
     assert!(on(&cluster, &undo).await.failed(2).contains("--yes"));
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut piped = program();
+    piped.args(undo.split(' ')).args(["--endpoint", &cluster.endpoint(1)]).stdout(writer).stderr(Stdio::piped());
+    let ended = Ended::from(piped.spawn().unwrap().wait_with_output().await.unwrap());
+    assert!(ended.failed(3).contains("undo incomplete"));
     assert_eq!(on(&cluster, &format!("{undo} --key d --yes")).await.ok(), "undone\td\t-\tbad\n");
     assert_eq!(state(&cluster, "orders").await, "worse - 2 -");
     for summary in ["2 keys undone", "3 keys with the earlier value already"] {
