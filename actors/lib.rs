@@ -29,6 +29,7 @@
 //!   ├── scrub            checksums; prunes dedup ids          its position in the store
 //!   ├── compaction       upgrades the files; erasure          a step, begun again
 //!   ├── drainer          the histories of buckets             the progress since its last segment
+//!   ├── leases           ends those of backups and loads      how long it has seen each lease
 //!   ├── indexer          the indexes of DynamoDB tables       the progress since its last stored cursor
 //!   ├── extension × m    actors of other crates, on threads of their own
 //!   └── shard × k

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::node::NodeId;
 
 pub use cartwheel_wire::bucket::{
-    Bucket, BucketDurability, BucketError, Deletion, RedisAtomicity, SCRIPTS_BUCKET, ValueType, is_bucket_name,
-    is_of_nodes, is_plain_name,
+    Bucket, BucketDurability, BucketError, Deletion, LOAD_PREFIX, RedisAtomicity, SCRIPTS_BUCKET, ValueType,
+    is_bucket_name, is_of_nodes, is_plain_name,
 };
 // Scheduling of requests for the buckets of a peer.
 //

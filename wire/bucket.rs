@@ -84,8 +84,8 @@ pub struct Bucket {
     /// How long the bucket's history keeps a change, in milliseconds; zero for a bucket without a history.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub history_ms: u64,
-    /// Rises when the history is turned on or off, and is odd while it is on. It is 1 only if the bucket has had its
-    /// history since it was empty. The nodes set this field.
+    /// Rises when a history is turned on or off, also a temporary one, and is odd while it is on. It is 1 only if the
+    /// bucket has had its history since clients could first write it. The nodes set this field.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub history_number: u32,
     /// Set if the nodes keep this bucket after its deletion or truncation, for the retention of its history.
@@ -101,6 +101,9 @@ pub struct Deletion {
     pub name: String,
     /// In milliseconds since 1970.
     pub time_ms: u64,
+    /// Whether the bucket was empty, and a bulk load has taken its place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub is_replaced: bool,
 }
 
 fn is_default(atomicity: &RedisAtomicity) -> bool {
@@ -137,6 +140,9 @@ pub const SCRIPTS_BUCKET: &str = "@scripts";
 
 /// The start of the name of a bucket of transaction records. Only the buckets of the nodes have an `@` in their names.
 const TRANSACTIONS_PREFIX: &str = "@transactions.";
+
+/// The start of the name of a bucket that a bulk load fills.
+pub const LOAD_PREFIX: &str = "@load.";
 
 /// What the keys of a bucket hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -240,6 +246,12 @@ impl Bucket {
 
     pub fn holds_transactions(&self) -> bool {
         self.name.starts_with(TRANSACTIONS_PREFIX)
+    }
+
+    /// Whether a bulk load fills this bucket, whose keys no client can read or write.
+    #[inline]
+    pub fn is_loading(&self) -> bool {
+        is_of_nodes(&self.name) && self.name.starts_with(LOAD_PREFIX)
     }
 
     /// Whether the nodes create and delete this bucket together with the buckets that need it.

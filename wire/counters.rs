@@ -78,7 +78,7 @@ pub struct TransactionCounters {
     pub stuck: u64,
 }
 
-pub(crate) fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+pub fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
     *count == T::default()
 }
 

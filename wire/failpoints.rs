@@ -378,6 +378,12 @@ planted_bugs! {
     CloseBelowTheNewestChange,
     /// A history does not notice that the clocks were set back.
     OverlookAClockStep,
+    /// A temporary history begins without the outboxes and intents from before its first cursor.
+    BeginWithoutDueKeys,
+    /// A load replaces a bucket that it has found empty only before the seal.
+    CommitWithoutASeal,
+    /// Tombstone GC closes the origin of a load that has not ended.
+    CloseTheOriginOfALoad,
     /// The retention of a history trusts a cluster time that has just jumped ahead.
     PurgeByAJumpedClock,
     /// A restore to a time does not undo the changes that were made during its copy.

@@ -18,6 +18,32 @@ impl Bucket {
         self.history_ms > 0
     }
 
+    /// Whether the registers keep their changes: for a history, or for a temporary one.
+    pub fn logs_changes(&self) -> bool {
+        self.history_number % 2 == 1
+    }
+
+    /// Whether the bucket has a history only for the time of a backup or an export. Clients see no such history.
+    pub fn has_temporary_history(&self) -> bool {
+        self.logs_changes() && !self.has_history()
+    }
+
+    /// Begins or ends the temporary history, unless the bucket has a history of its own.
+    pub fn set_temporary_history(&mut self, is_on: bool) {
+        if !self.has_history() && self.logs_changes() != is_on {
+            self.history_number = self.history_number.saturating_add(1).max(LATER_HISTORY);
+        }
+    }
+
+    /// How long the owners keep their change logs: for the feed, or else for a temporary history. Zero for no log.
+    pub fn log_retention_ms(&self) -> u64 {
+        if !self.has_feed() && self.has_temporary_history() { FEED_RETENTION_MS } else { self.feed_retention_ms }
+    }
+
+    pub fn has_change_log(&self) -> bool {
+        self.log_retention_ms() > 0
+    }
+
     /// The bucket for the segments of a bucket's history, in that bucket's keyspace.
     pub fn of_history(source: &Self) -> Self {
         Self {
@@ -53,7 +79,7 @@ impl Bucket {
             return Self { history_ms, ..self };
         }
         let next = self.history_number.saturating_add(1);
-        let history_number = if history_ms > 0 { next.max(LATER_HISTORY) } else { next };
+        let history_number = if history_ms > 0 { (next | 1).max(LATER_HISTORY) } else { next };
         Self { history_ms, history_number, ..self }.with_feed_for_history()
     }
 
@@ -79,7 +105,7 @@ impl Bucket {
     /// The policy under which the nodes keep this bucket after its deletion or truncation. No client can write it.
     #[must_use]
     pub fn deleted_at(&self, WallTime(time_ms): WallTime) -> Self {
-        let deletion = Some(Box::new(Deletion { name: self.name.clone(), time_ms }));
+        let deletion = Some(Box::new(Deletion { name: self.name.clone(), time_ms, is_replaced: false }));
         let name = format!("{DELETED_PREFIX}{:.32}.{:08x}", self.name, self.id.0);
         Self { name, deletion, redis_database: None, ..self.clone() }
     }

@@ -395,7 +395,7 @@ pub const WATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const TAIL_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The reads of change logs in flight to one peer: a long poll for each bucket, and pages that may have timed out.
-pub const FEED_CREDITS: u32 = (BUCKETS_MAX + 4 * WATCH_READS_MAX) as u32;
+pub const FEED_CREDITS: u32 = (BUCKETS_MAX + HISTORIES_MAX + DELETED_STREAMS_MAX + 4 * WATCH_READS_MAX) as u32;
 
 /// The most words of a Redis command or transaction.
 pub const REDIS_ARGUMENTS_MAX: usize = 128 * 1024;
@@ -436,8 +436,33 @@ pub const LEAF_PART_RECORDS: usize = 4096;
 /// How long a bucket may keep its history.
 pub const HISTORY_RETENTIONS_MS: std::ops::RangeInclusive<u64> = FEED_RETENTIONS_MS;
 
-/// The most buckets with a history, deleted ones included. One node may drain them all, and holds a segment of each in memory.
-pub const HISTORIES_MAX: usize = 128;
+/// The most buckets with a history, with the deleted ones that can be restored. One node may drain them all.
+pub const HISTORIES_MAX: usize = BUCKETS_MAX;
+
+/// The most deleted tables whose streams stay readable. A further deletion purges the oldest.
+pub const DELETED_STREAMS_MAX: usize = 512;
+
+/// The most temporary histories. Each takes the place of a deleted bucket's id when it ends.
+pub const TEMPORARY_HISTORIES_MAX: usize = 128;
+
+/// The most backups and exports that hold temporary histories at a time, and the most bulk loads. Every revision of the
+/// metadata has them all.
+pub const LEASES_MAX: usize = 64;
+
+/// The most of these for the same buckets, so that a role on one bucket can't block all backups and restores.
+pub const LEASES_OF_BUCKET_MAX: usize = 16;
+
+/// A temporary history ends if its command has not renewed it for this long.
+pub const HISTORY_LEASE: Duration = Duration::from_secs(120);
+
+/// A load is dropped if its command has not renewed it for this long. Until then the command can resume it.
+pub const LOAD_LEASE: Duration = Duration::from_secs(3600);
+
+/// The longest time for which the end of a load keeps clients from writing an empty bucket.
+pub const SEAL_LEASE: Duration = Duration::from_secs(10);
+
+/// The most items of a load: their numbers become ballots, dots and timestamps.
+pub const LOAD_ITEMS_MAX: u64 = 1 << 36;
 
 /// The size from which a key's outbox refuses writes. Every write of the key replicates the whole outbox.
 pub const OUTBOX_LEN_MAX: usize = 1024 * 1024;

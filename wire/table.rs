@@ -14,6 +14,9 @@ const TTL_DELAY_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
 /// The least retention of a stream's records, and the time for which a disabled stream stays readable: DynamoDB's 24 hours.
 pub const STREAM_RETENTION_MS: u64 = 24 * 3600 * 1000;
 
+/// The most replaced streams that a table keeps readable.
+const FORMER_STREAMS_MAX: usize = 100;
+
 /// The number of an index is its position, plus this much for each revision before its creation.
 const NUMBERS_PER_REVISION: u32 = 32;
 
@@ -42,6 +45,9 @@ pub struct TableSchema {
     /// table's point-in-time recovery.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub is_history_for_stream: bool,
+    /// The disabled streams that newer ones have replaced, oldest first. They are in the same history as `stream`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub former_streams: Vec<TableStream>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -137,6 +143,11 @@ pub struct StreamEnd {
     pub segment: u64,
 }
 
+impl StreamEnd {
+    /// In place of a segment, for the stream of a deleted table: it ends with its history.
+    pub const WITH_THE_LOG: u64 = 999_999_999_999_999;
+}
+
 impl TableStream {
     /// A stream from the start of a history, with a later label than the `previous` one.
     pub fn new(view: StreamView, now_ms: u64, previous: Option<Self>) -> Self {
@@ -201,9 +212,33 @@ impl TableSchema {
     pub fn prepare_restored(&mut self) {
         self.ttl = None;
         self.stream = None;
+        self.former_streams.clear();
         for index in &mut self.indexes {
             index.is_backfilling = index.is_global;
         }
+    }
+
+    /// Keeps the stream of the schema `before` readable for its 24 hours, if this schema has replaced it.
+    pub fn keep_replaced_stream(&mut self, before: &Self, now_ms: u64) {
+        match (before.stream, self.stream) {
+            (Some(old), Some(new)) if old.created_ms != new.created_ms => self.former_streams.push(old),
+            (Some(_), Some(_)) => {}
+            // The history may have ended.
+            (None, _) | (_, None) => self.former_streams.clear(),
+        }
+        self.former_streams.retain(|stream| !stream.has_expired(now_ms));
+        self.former_streams.drain(..self.former_streams.len().saturating_sub(FORMER_STREAMS_MAX));
+    }
+
+    /// The streams that can be read, oldest first.
+    pub fn streams(&self, now_ms: u64) -> Vec<TableStream> {
+        let Some(newest) = self.stream else {
+            return Vec::new();
+        };
+        let mut streams = self.former_streams.clone();
+        streams.push(newest);
+        streams.retain(|stream| !stream.has_expired(now_ms));
+        streams
     }
 
     /// The next revision, with another delay. Its backfill gives the stored items their new expiries.

@@ -76,9 +76,16 @@ impl Bucket {
             && let Some(stream) = schema.stream
         {
             let next = TableStream::new(stream.view, now_ms, Some(stream));
-            Arc::make_mut(schema).stream = stream.is_enabled().then_some(next);
+            let schema = Arc::make_mut(schema);
+            schema.stream = stream.is_enabled().then_some(next);
+            schema.former_streams.clear();
         }
         self.with_history_for_stream()
+    }
+
+    /// Whether this is a deleted table that the nodes keep only for the readers of its stream.
+    pub fn is_kept_for_its_stream(&self) -> bool {
+        self.is_deleted() && self.table.as_ref().is_some_and(|schema| schema.is_history_for_stream)
     }
 
     /// The name of this table's bucket of index entries. It has the id, so no entry outlives a truncation.

@@ -64,6 +64,7 @@ pub struct MetadataAdmin {
 impl MetadataAdmin {
     pub fn routes(self, router: &mut Router) {
         self.route_lost_slices(router);
+        self.route_history_leases(router);
         let ring = self.layouts.ring.clone();
         router.route(move |_: BucketList| {
             let buckets = list(&ring.current());
@@ -294,7 +295,8 @@ impl MetadataAdmin {
                 );
                 return Err(RequestError::LayoutRefused { cause });
             }
-            ring.with_version(newest, &members.map(|member| (member.node, spoken(member.node))).collect())
+            let spoken = members.map(|member| (member.node, spoken(member.node))).collect();
+            ring.with_version(newest, &spoken, self.layouts.cluster_clock.now())
         };
         self.revise(wait, next).await?;
         Ok(self.layouts.describe())

@@ -3,6 +3,8 @@
 mod backup;
 mod commit;
 mod layout;
+mod leases;
+mod loads;
 mod lost_slices;
 mod metadata;
 mod removal;
@@ -12,6 +14,8 @@ mod users;
 
 pub use backup::BackupAdmin;
 pub use layout::LayoutAdmin;
+pub(crate) use leases::end_expired_leases;
+pub use loads::LoadAdmin;
 pub use metadata::MetadataAdmin;
 pub use ring::{founding_routes, routes as ring_routes};
 pub use status::routes as survey_routes;

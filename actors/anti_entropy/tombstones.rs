@@ -129,7 +129,7 @@ impl TombstoneIndex<'_> {
     /// Whether a key has a younger tombstone by now, which its bucket's change feed needs, and which has its own entry.
     async fn is_kept_for_feed(self, key: &StoredKey) -> Result<bool, RequestError> {
         let ring = self.0.ring();
-        if !ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.has_feed()) {
+        if !ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.has_change_log()) {
             return Ok(false);
         }
         let record = self.0.reader.record(key.as_bytes().clone()).await?.unwrap_or_default();

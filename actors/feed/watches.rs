@@ -118,7 +118,7 @@ impl Request<'_> {
         // The rest of the timeout is for the last page.
         let last_page = self.deadline - STEP_TIMEOUT.min(timeout * 3 / 4);
         // If the reply is lost, the client's cursor must still be valid.
-        let wait_ms_max = node.ring().bucket(&self.watch.bucket).map_or(0, |bucket| bucket.feed_retention_ms / 3);
+        let wait_ms_max = node.ring().bucket(&self.watch.bucket).map_or(0, |bucket| bucket.log_retention_ms() / 3);
         let wait = Duration::from_millis(wait_ms_max.min(self.watch.wait_ms.into()));
         let heartbeat = last_page.min(Instant::now() + wait);
         let mut cursor = self.cursor().await?;
@@ -188,6 +188,10 @@ impl Request<'_> {
     fn open(&self) -> Result<(Scope, Cursor), RequestError> {
         let Watches { node, secret, cluster, .. } = self.watches;
         let scope = Scope::of(node.ring(), self.watch)?;
+        // The log of a temporary history is no feed for clients.
+        if self.part != Part::Outbox && !scope.bucket.has_feed() {
+            return Err(RequestError::NoFeed { name: scope.bucket.name.clone() });
+        }
         let new = Cursor::new(&scope, *cluster, self.now()?);
         let cursor = if self.watch.cursor.is_empty() { new } else { new.open(&self.watch.cursor, secret, &scope)? };
         Ok((scope, cursor))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Supervised};
+use cartwheel::consensus::cdc::{ClockFalls, ClockSteps};
 use cartwheel::gossip::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::gossip::messages::clock::{ClockQuery, ClockReading};
 use cartwheel::node::NodeId;
@@ -15,7 +16,7 @@ use cartwheel::version::FeedTime;
 use futures::future::join_all;
 
 use crate::bridge::{Peers, Router};
-use crate::runtime::{Clock, Snapshot};
+use crate::runtime::{Clock, SharedStats, Snapshot};
 
 /// How often the actor checks whether a round of measurements is due. After a suspend, a round is due at once.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -141,9 +142,19 @@ pub struct ClusterClock {
     pub clock: Arc<dyn Clock>,
     /// The offsets of the peers' clocks; `None` until the first measurement.
     pub offsets: Snapshot<Option<ClockOffsets>>,
+    pub falls: Arc<SharedStats<ClockFalls>>,
 }
 
 impl ClusterClock {
+    /// Reads the verified time, and returns the ranges of its recent falls.
+    pub fn recent_falls(&self) -> Vec<(u64, u64)> {
+        let mut falls = self.falls.lock();
+        if let Some((time, max_offset)) = self.verified().zip(self.max_offset()) {
+            falls.note(self.clock.now(), time, ClockSteps::tolerance_ms(max_offset));
+        }
+        falls.recent()
+    }
+
     /// How long ago a message was sent, by the cluster time.
     pub fn age_ms(&self, sent: WallTime) -> u64 {
         self.now().0.saturating_sub(sent.0)

@@ -1,10 +1,12 @@
 //! The jobs that tidy and measure a node's own store.
 
 mod bucket_sizes;
+mod bucket_survey;
 pub(crate) mod cleanup;
 mod compaction;
 mod deleted_buckets;
 mod expiry;
+mod load_records;
 mod local_indexes;
 
 pub use bucket_sizes::{partition_bytes, publish_sizes};

@@ -8,6 +8,7 @@ use cartwheel::anti_entropy::messages::{
 };
 use cartwheel::consensus::messages::register::{DedupHistoryPull, OutcomePull, PromisesRaise};
 use cartwheel::message::client::BucketSizes;
+use cartwheel::replica::messages::{BucketSurvey, LoadRecords};
 
 use crate::anti_entropy::key_pulls::KeyPulls;
 use crate::anti_entropy::record_pulls::RecordPulls;
@@ -33,5 +34,7 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, SizesShared {}| {
         Ok(Vec::from_iter(BTreeMap::clone(&node.shards.meter.sizes.current())))
     });
+    node.route(router, async |node, survey: BucketSurvey| node.serve_survey(survey).await);
+    node.route(router, async |node, records: LoadRecords| node.store_load(records).await);
     slice_pages::routes(node, router);
 }

@@ -208,6 +208,8 @@ impl Starting {
         let watches = Watches::new(Arc::clone(&node), Arc::clone(tails), Arc::clone(&services.drain), &options.config);
         let drainers = Arc::new(Drainers { node, gateway: self.gateway.clone(), watches, threads: self.job_threads() });
         self.start_job("drainer", move || Arc::clone(&drainers).run());
+        let (node, gateway) = (Arc::clone(background), self.gateway.clone());
+        self.start_job("leases", move || crate::admin::end_expired_leases(Arc::clone(&node), gateway.clone()));
     }
 
     /// Serves the client port, beginning with the connections in its backlog.

@@ -314,7 +314,11 @@ fn background(
         store_refusal: StoreRefusal { ring_actor: mailboxes.ring.address(), fatal: Arc::clone(&options.fatal) },
         entropy: Arc::clone(&options.runtime.entropy),
         published: Published { hint_quota: Snapshot::new(quota), ..Published::default() },
-        cluster_clock: ClusterClock { clock: Arc::clone(&options.runtime.clock), offsets: Snapshot::new(None) },
+        cluster_clock: ClusterClock {
+            clock: Arc::clone(&options.runtime.clock),
+            offsets: Snapshot::new(None),
+            falls: Arc::default(),
+        },
         log: Arc::new(NodeLog::open(&*options.runtime.store, incarnation)?),
     }))
 }

@@ -72,6 +72,8 @@ impl Routes<'_> {
         }
         .routes(&mut router);
         BackupAdmin(metadata.clone(), Arc::clone(&self.background.rebuild)).routes(&mut router);
+        let (node, table_rules) = (Arc::clone(&self.background), self.options.ports.tables.clone());
+        crate::admin::LoadAdmin { metadata: metadata.clone(), node, table_rules }.routes(&mut router);
         metadata.routes(&mut router);
         self.lists().routes(&mut router);
         queries.routes(&mut router);

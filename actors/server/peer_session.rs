@@ -32,6 +32,7 @@ use crate::frames::{FrameReader, Outbox, Reference, ReplyTo, decompress, reply_f
 use crate::replica::Requester;
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch};
+use cartwheel::version::Record;
 
 /// Serves a peer after the handshake, until the connection ends.
 pub async fn serve_peer(
@@ -253,6 +254,26 @@ impl PeerSession {
         if let Err(error) = items.iter_mut().filter_map(|item| item.request.record_mut()).try_for_each(decompress) {
             return self.close_for(&error);
         }
+        let ahead = Vec::from_iter(items.extract_if(.., |item| has_later_history(item, ring)));
+        if !ahead.is_empty() {
+            let session = self.clone();
+            actix_rt::spawn(async move {
+                let shards = &session.services.shards;
+                let is_known = |ring: &Ring| !ahead.iter().any(|item| has_later_history(item, ring));
+                let ring = shards.unknown.buckets.ring_with(is_known).await;
+                // Without the metadata the Accepts are dropped, as if the link had lost them.
+                if let Ok(ring) = ring {
+                    let mut commands = shards.commands();
+                    session.queue_at_acceptors(AcceptorBatch { view, sent, items: ahead }, &ring, &mut commands);
+                    commands.send();
+                }
+            });
+        }
+        self.queue_at_acceptors(AcceptorBatch { view, sent, items }, ring, commands);
+    }
+
+    fn queue_at_acceptors(&self, batch: AcceptorBatch, ring: &Ring, commands: &mut CommandBatch<'_>) {
+        let AcceptorBatch { view, sent, items } = batch;
         if view.epoch > ring.layout().view().epoch {
             self.services.sync_buckets(self.peer);
         }
@@ -414,4 +435,14 @@ impl PeerSession {
         // A closed connection needs no reply.
         let _ = self.outbox.push(&reply_frame(M::KIND, 0, Ok(encode(reply))));
     }
+}
+
+/// Whether an Accept has a change or an intent of a history that this node has not heard of, and so might not log.
+fn has_later_history(item: &AcceptorItem, ring: &Ring) -> bool {
+    let Some((record, _)) = item.request.as_accept().filter(|(record, _)| Record::is_unresolved(record)) else {
+        return false;
+    };
+    let is_unlogged = |bucket: &&Arc<cartwheel::bucket::Bucket>| !bucket.has_change_log();
+    let bucket = ring.bucket_of(item.address.bucket).filter(is_unlogged);
+    bucket.is_some_and(|bucket| cartwheel::consensus::register::history_of(record) > bucket.history_number)
 }

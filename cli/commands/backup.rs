@@ -135,7 +135,7 @@ impl Report {
     pub fn as_text(&self, verb: &str) -> String {
         let Self { summary: Summary { backup, state, instant_ms, .. }, totals, seconds } = self;
         let instant =
-            instant_ms.map(|ms| format!(" The buckets with a history are as they were at {}.", times::show(ms)));
+            instant_ms.map(|ms| format!(" The linearizable buckets are as they were at {}.", times::show(ms)));
         let (records, bytes, rate) =
             (output::counted(totals.records, "record"), size(totals.bytes), totals.bytes as f64 / 1e6 / seconds);
         let reused = (totals.reused_bytes > 0).then(|| format!(", and reused {}", size(totals.reused_bytes)));
@@ -184,7 +184,12 @@ impl Create {
         let (manifest, totals) =
             backup::on_cluster(target, async |cluster| cartwheel_backup::create(cluster, &repository, &options).await)
                 .await?;
-        Ok(output::show(format, &Report::new(manifest.summary(), totals, began), |report| report.as_text("copied"))?)
+        output::show(format, &Report::new(manifest.summary(), totals, began), |report| report.as_text("copied"))?;
+        if manifest.may_split_transactions {
+            let advice = "fix the cause in the warnings above, and run the backup again".to_owned();
+            return Err(Failure::NoInstant { what: format!("the backup {}", manifest.id), advice });
+        }
+        Ok(())
     }
 }
 

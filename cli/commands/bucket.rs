@@ -252,6 +252,7 @@ impl Doomed {
             Some(bucket) if bucket.has_history() => {
                 "The keys are purged: only a backup can bring them back.".to_owned()
             }
+            Some(bucket) if bucket.is_loading() => "The unfinished load is dropped.".to_owned(),
             _ => format!("{name} had no history, so there is no way back but a backup."),
         }));
         Ok(Some(outcome))
@@ -271,7 +272,7 @@ impl Bucket {
             return Ok(output::show(format, row, details)?);
         }
         if hides_nodes_own {
-            rows.retain(|row| !is_of_nodes(&row.policy.name) || row.policy.is_deleted());
+            rows.retain(|row| !is_of_nodes(&row.policy.name) || row.policy.is_deleted() || row.policy.is_loading());
         }
         // A deleted bucket leaves no row, and a table without rows would say nothing.
         if rows.is_empty() && format != Some(Format::Json) {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use cartwheel::bucket::Bucket as Policy;
 use cartwheel::message::hello::VERSION_OF_2_0;
+use cartwheel_backup::TemporaryHistories;
 use cartwheel_client::{Bucket, Error, Object};
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
@@ -14,6 +15,7 @@ use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
+use crate::import_export::instant::Instant;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, ItemValue, Named, Outcome, Place, Placed, Progress,
@@ -24,6 +26,8 @@ use crate::policy::policy;
 use crate::whole_number;
 
 /// Export a bucket as a directory tree or as JSON lines
+///
+/// A linearizable bucket or a table is exported as it was at one instant; if that fails, the exit code is 3.
 ///
 /// Existing files are never replaced: a directory must be new or empty, a file new. Data that the files
 /// of a directory DIR can't hold goes to DIR.rest.jsonl as JSON lines: content types, metadata,
@@ -86,7 +90,7 @@ impl Export {
         self.path.as_os_str() == STANDARD_STREAM
     }
 
-    /// Exports the bucket. Returns the summary, and a failure if the listing was incomplete.
+    /// Exports the bucket. Returns the summary, and a failure if the listing was incomplete, or not of one instant.
     async fn export(&self, target: &Target) -> Result<(Summary, Result<(), Failure>), Failure> {
         let client = target.connect().await?;
         // Check the bucket first, so that a missing bucket does not leave an empty directory behind.
@@ -101,7 +105,13 @@ impl Export {
         }
         let mut sink = Sink::open(&self.path, shape)?;
         let mut progress = Progress::start(self.failures_max, || None);
-        let ended = self.export_to(&mut sink, (&bucket, &policy), &mut progress).await;
+        let temporary = TemporaryHistories::begin(&client, std::slice::from_ref(&policy)).await;
+        let exported = async {
+            let mut instant = Instant::begin(&client, &policy, &temporary).await;
+            let ended = self.export_to(&mut sink, (&bucket, &policy), &mut instant, &mut progress).await;
+            (ended, instant.failure)
+        };
+        let (ended, no_instant) = temporary.keep_during(exported).await;
         let mut summary = progress.finish();
         // Finish the output only if the listing succeeded, so that a partial file never looks complete. If all items
         // failed, leave no output, since the next export needs a new or empty directory.
@@ -110,7 +120,11 @@ impl Export {
             summary.beside = finished.map_err(|cause| self.broken(cause))?;
         }
         let partitions = ended?;
-        let complete = if partitions.is_empty() { Ok(()) } else { Err(Failure::Incomplete { r, partitions }) };
+        let complete = match no_instant {
+            _ if !partitions.is_empty() => Err(Failure::Incomplete { r, partitions }),
+            Some(advice) => Err(Failure::NoInstant { what: "the export".to_owned(), advice }),
+            None => Ok(()),
+        };
         Ok((summary, complete))
     }
 
@@ -119,17 +133,17 @@ impl Export {
         &self,
         sink: &mut Sink,
         (bucket, policy): (&Bucket, &Policy),
+        instant: &mut Instant<'_>,
         progress: &mut Progress,
     ) -> Result<Vec<u16>, Failure> {
-        let mut incomplete = Vec::new();
-        let batches = Batches::default();
+        let (mut incomplete, batches) = (Vec::new(), Batches::default());
         let lists_values = bucket.client().cluster().await?.version >= VERSION_OF_2_0;
         let mut pages = if lists_values { bucket.list().values() } else { bucket.list() }.pages();
+        let (mut part, mut part_len) = (Vec::new(), 0);
         while let Some(page) = pages.try_next().await? {
             incomplete.extend(page.incomplete);
             // A partition that spans several pages is reported once per page.
             incomplete.dedup();
-            let place = sink.place();
             let (mut objects, mut known, mut unknown) = (page.objects.into_iter(), Vec::new(), Vec::new());
             for key in page.keys {
                 match objects.next().flatten() {
@@ -138,40 +152,75 @@ impl Export {
                 }
             }
             let got = batches.read(bucket, unknown).buffer_unordered(self.concurrency.into()).flatten();
-            let read = stream::iter(known).chain(got);
-            let placed = read.map(|read| self.placed(place.clone(), policy, read));
-            let placed = placed.buffer_unordered(self.concurrency.into());
-            let written = write_page(sink, placed, progress).await;
-            if !written.map_err(|cause| self.broken(cause))? {
-                break;
+            let mut read = std::pin::pin!(stream::iter(known).chain(got));
+            while let Some((key, object)) = read.next().await {
+                let values = values_of(&key, object);
+                part_len +=
+                    KEY_OVERHEAD + key.len() + values.iter().flatten().map(|own| own.bytes.len()).sum::<usize>();
+                part.push((key, values));
+                if !instant.is_reading() && part_len >= PLAIN_PART_LEN {
+                    part_len = 0;
+                    if !self.write(sink, policy, instant.unchanged(std::mem::take(&mut part)), progress).await? {
+                        return Ok(incomplete);
+                    }
+                }
+            }
+            if part_len >= PART_LEN {
+                part_len = 0;
+                if !self.write_part(sink, policy, (std::mem::take(&mut part), instant), progress).await? {
+                    return Ok(incomplete);
+                }
             }
         }
+        self.write_part(sink, policy, (part, instant), progress).await?;
         Ok(incomplete)
     }
 
-    /// Writes the file of a key, or prepares its JSON lines. `Err` is the outcome of a key that has failed or is gone.
-    async fn placed(&self, place: Place, policy: &Policy, (key, object): Read) -> Result<Placed, Outcome> {
-        let name = output::readable(&key);
-        let object = match object {
-            Ok(object) if object.from_fallbacks => {
-                return Err(Outcome::Failed(Named::new(name, "no owner of the key has replied")));
+    /// Writes whole pages of the listing, and the old values of the keys that have changed. Returns whether to go on.
+    async fn write_part(
+        &self,
+        sink: &mut Sink,
+        policy: &Policy,
+        (part, instant): (Vec<Listed>, &mut Instant<'_>),
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        instant.close().await;
+        while let Some(old_values) = instant.next_old_values().await {
+            let keys = Vec::from_iter(old_values.into_iter().map(|(key, value)| (key, Ok(vec![value]))));
+            if !self.write(sink, policy, keys, progress).await? {
+                return Ok(false);
             }
-            Ok(object) if object.is_absent() => return Err(Outcome::Gone),
-            Ok(object) => object,
-            Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
-        };
+        }
+        self.write(sink, policy, instant.unchanged(part), progress).await
+    }
+
+    async fn write(
+        &self,
+        sink: &mut Sink,
+        policy: &Policy,
+        keys: Vec<Listed>,
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let place = sink.place();
+        let placed = stream::iter(keys).map(|listed| self.placed(place.clone(), policy, listed));
+        let written = write_page(sink, placed.buffer_unordered(self.concurrency.into()), progress).await;
+        written.map_err(|cause| self.broken(cause))
+    }
+
+    /// Writes the file of a key, or prepares its JSON lines. `Err` is the outcome of a key that has failed or is gone.
+    async fn placed(&self, place: Place, policy: &Policy, (key, values): Listed) -> Result<Placed, Outcome> {
+        let (name, values) = (output::readable(&key), values?);
         if self.plain {
-            let line = plain_export::line_of(policy.table.as_deref(), &object.values);
+            let line = plain_export::line_of(policy.table.as_deref(), &values);
             return line.map(Placed::of_line).map_err(|cause| Outcome::Skipped(Named::new(name, cause)));
         }
         if policy.table.is_some()
-            && let [item] = &object.values[..]
+            && let [item] = &values[..]
         {
             return Ok(Placed::of_table(&item.bytes));
         }
         let has_ttl = policy.ttl_ms > 0;
-        let values =
-            object.values.into_iter().map(|value| ItemValue::from(value).without_default_expiry(has_ttl)).collect();
+        let values = values.into_iter().map(|value| value.without_default_expiry(has_ttl)).collect();
         let placed = place.put(Item { name: name.clone(), key, values }).await;
         placed.map_err(|cause| Outcome::Failed(Named::new(name, cause)))
     }
@@ -190,6 +239,13 @@ impl Export {
         Failure::File { action, path, cause }
     }
 }
+
+/// The bytes of a listing that wait for one closing of the history, and those that are written at once without one.
+const PART_LEN: usize = 16 * 1024 * 1024;
+const PLAIN_PART_LEN: usize = 256 * 1024;
+
+/// The memory of a listed key besides its bytes.
+const KEY_OVERHEAD: usize = 200;
 
 /// The most keys of one batch of gets, and its expected bytes.
 const BATCH_KEYS: usize = 64;
@@ -225,6 +281,19 @@ impl Batches {
 }
 
 type Read = (Bytes, Result<Object, Error>);
+
+/// A key with its values, or with the outcome of a key that has failed or is gone.
+type Listed = (Bytes, Result<Vec<ItemValue>, Outcome>);
+
+fn values_of(key: &[u8], object: Result<Object, Error>) -> Result<Vec<ItemValue>, Outcome> {
+    let failed = |cause: String| Err(Outcome::Failed(Named::new(output::readable(key), cause)));
+    match object {
+        Ok(object) if object.from_fallbacks => failed("no owner of the key has replied".to_owned()),
+        Ok(object) if object.is_absent() => Err(Outcome::Gone),
+        Ok(object) => Ok(object.values.into_iter().map(ItemValue::from).collect()),
+        Err(error) => failed(error.to_string()),
+    }
+}
 
 /// Writes the remaining lines of a page. Returns whether to continue with the next page.
 async fn write_page(

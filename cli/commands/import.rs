@@ -9,7 +9,7 @@ use cartwheel::bucket::{Bucket as Policy, ValueType};
 use cartwheel_client::Client;
 use clap::{Args, ValueEnum, ValueHint};
 use futures::stream::{self, Stream, StreamExt};
-use tokio::sync::mpsc::Receiver;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::connection::{self, Target};
@@ -17,13 +17,18 @@ use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
-    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Form, ImportId, Item, Journal, JournalError, KeyTemplate,
-    Outcome, Position, Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary, Syntax, Turn, Turns,
-    Writer,
+    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Form, ImportId, Item, Journal, JournalError, KeyTemplate, Loader,
+    Outcome, Position, Progress, Reading, Readings, STANDARD_STREAM, Shape, Source, StartError, Summary, Syntax, Turn,
+    Turns, Writer,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::whole_number;
+
+/// Enough requests that the connections and the nodes batch them, and share their syncs.
+const PIPELINED_ITEMS: u16 = 256;
+
+const BYTES_IN_FLIGHT: u32 = 32 * 1024 * 1024;
 
 /// Import CSV, JSON, an export or a directory tree
 ///
@@ -31,6 +36,8 @@ use crate::whole_number;
 /// gzip. A row or a plain object is an item of a table; in any other bucket it is a JSON value, and needs --key. The
 /// cells of CSV stay text, except for the numeric keys of a table and its indexes. For a table, every file of a
 /// directory is imported in this way.
+///
+/// A file or a directory goes into an empty bucket as a bulk load: clients see its keys only at the end.
 ///
 /// Imported values replace existing values, even newer ones, unless --only-missing is given: each key is read first,
 /// and written only if it differs.
@@ -77,10 +84,9 @@ pub struct Import {
     /// Exit with 0 although items were skipped, such as values over the bucket's limit
     #[arg(long)]
     allow_skipped: bool,
-    /// Number of items in flight
-    #[arg(long, value_name = "NUMBER", default_value_t = CONCURRENCY,
-          value_parser = whole_number::between::<u16>(1, CONCURRENCY_MAX))]
-    concurrency: u16,
+    /// Number of items in flight, except in a bulk load [default: 256; 32 with a rate limit, sets, counters or maps]
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u16>(1, CONCURRENCY_MAX))]
+    concurrency: Option<u16>,
     /// Stop after this number of failures
     #[arg(long, value_name = "NUMBER", default_value_t = FAILURES_MAX,
           value_parser = whole_number::from::<u64>(1))]
@@ -124,8 +130,20 @@ impl Import {
             after: journal.as_ref().and_then(Journal::position).cloned(),
             journal: self.resume.clone(),
         };
+        let mut readings = self.start(source.clone()).await?;
+        // With these flags, a key that occurs twice does not get its last value. A journal counts what clients can see.
+        if !self.blind && !self.only_missing && journal.is_none() && self.path.as_os_str() != STANDARD_STREAM {
+            let options =
+                (format!("{:?} {:?} {policy:?}", self.format, self.key), &self.prefix, env!("CARGO_PKG_VERSION"));
+            if let Some(loader) = Loader::begin(&client, &policy, &self.path, options).await {
+                let progress = Progress::start(self.failures_max, || source.count());
+                match loader.run(readings, progress).await? {
+                    Some(summary) => return Ok(summary),
+                    None => readings = self.start(source.clone()).await?,
+                }
+            }
+        }
         let progress = Progress::start(self.failures_max, || source.count());
-        let readings = self.start(source).await?;
         if policy.is_linearizable()
             && let Err(error) = client.raise_versions(&self.bucket).await
         {
@@ -134,8 +152,7 @@ impl Import {
         let writer = Writer {
             bucket: client.bucket(&self.bucket),
             client: client.clone(),
-            value_type: policy.value_type,
-            conflict: policy.conflict,
+            policy: policy.clone(),
             has_ttl: policy.ttl_ms > 0,
             blind: self.blind,
             only_missing: self.only_missing,
@@ -199,7 +216,7 @@ impl Import {
     }
 
     /// Starts the source's reader on a blocking thread, because seeking to the resume position may take long.
-    async fn start(&self, source: Source) -> Result<Receiver<Reading>, Failure> {
+    async fn start(&self, source: Source) -> Result<Readings, Failure> {
         if let (Some(journal), Some(after)) = (&self.resume, &source.after) {
             output::note(&format!("{}: resuming after {after}", journal.display()));
         }
@@ -220,22 +237,27 @@ impl Import {
 
     /// Imports all items and streams their outcomes. With a journal the outcomes are in source order; without a journal
     /// they are unordered, so that a slow item does not delay other items.
-    fn outcomes(
-        &self,
-        writer: &Writer,
-        readings: Receiver<Reading>,
-    ) -> impl Stream<Item = (Outcome, Option<Position>)> {
-        let readings = stream::unfold(readings, async |mut readings| {
-            let reading = readings.recv().await?;
-            Some((reading, readings))
+    fn outcomes(&self, writer: &Writer, readings: Readings) -> impl Stream<Item = (Outcome, Option<Position>)> {
+        let budget = Arc::new(Semaphore::new(BYTES_IN_FLIGHT as usize));
+        let readings = stream::unfold((readings, budget), async |(mut readings, budget)| {
+            let reading = readings.next().await?;
+            let len = reading.item.as_ref().map_or(0, Item::len).min(BYTES_IN_FLIGHT.into());
+            let share = Arc::clone(&budget).acquire_many_owned(len as u32).await;
+            Some(((reading, share), (readings, budget)))
         });
         let mut turns = Turns::default();
-        let outcomes = readings.map(move |Reading { item, position }| {
+        let outcomes = readings.map(move |(Reading { item, position }, share)| {
             // Take the key's turn here, in source order, because the futures may run in any order.
             let item = item.map(|item| (turns.take(&item.key), item));
-            async move { (written(writer, item).await, position) }
+            async move {
+                let _share = share;
+                (written(writer, item).await, position)
+            }
         });
-        finished(outcomes, self.concurrency.into(), self.resume.is_some())
+        // Requests would time out behind a rate limit, and an item of another type takes many.
+        let is_plain = writer.policy.rate_limit == 0 && writer.policy.value_type == ValueType::Bytes;
+        let concurrency = self.concurrency.unwrap_or(if is_plain { PIPELINED_ITEMS } else { CONCURRENCY });
+        finished(outcomes, concurrency.into(), self.resume.is_some())
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use cartwheel::message::client::UserDescription;
-use cartwheel_backup::{BackupError, Gap, HistoryOptions, RestoreOptions, Restored, RestoredHistory, Totals};
+use cartwheel_backup::{BackupError, Expired, Gap, HistoryOptions, RestoreOptions, Restored, RestoredHistory, Totals};
 use cartwheel_backup::{restore, restore_bucket, restore_history, restore_point};
 use clap::{Args, ValueHint};
 use serde::Serialize;
@@ -26,7 +26,9 @@ use crate::times;
 /// compared with the backup. With --bucket, the other buckets keep serving.
 ///
 /// Without SOURCE, a bucket is restored from its history in the cluster: to the time of --at, or else as it was before its
-/// deletion or truncation. Keep clients away from the new bucket until the command has ended.
+/// deletion or truncation.
+///
+/// The restore of a bucket is all or nothing: clients see no key before its end. If it is interrupted, run it again.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// A directory, or s3://BUCKET/PREFIX
@@ -45,11 +47,14 @@ pub struct Restore {
     #[command(flatten)]
     clocks: ClockOption,
     /// Restore only this bucket, which must be missing or empty in the cluster
-    #[arg(long, conflicts_with = "resume")]
+    #[arg(long)]
     bucket: Option<String>,
     /// Restore the bucket under this name
     #[arg(long = "as", value_name = "NEW", requires = "bucket")]
     new_name: Option<String>,
+    /// Bring back the values whose time to live has ended since; they get the bucket's time to live, if it has one
+    #[arg(long, requires = "bucket")]
+    revive_expired: bool,
     /// Leave out missing and damaged files, and name them
     #[arg(long, requires = "source")]
     partial: bool,
@@ -59,7 +64,7 @@ pub struct Restore {
     /// Limit the bytes per second, such as 50MB
     #[arg(long, value_parser = backup::rate)]
     rate: Option<NonZeroU64>,
-    /// Continue an interrupted restore of the same backup
+    /// Continue an interrupted restore of the same backup; the restore of one bucket does that by itself
     #[arg(long)]
     resume: bool,
 }
@@ -100,11 +105,20 @@ impl Restore {
         }
     }
 
+    fn expired(&self) -> Expired {
+        if self.revive_expired { Expired::Revive } else { Expired::LeaveOut }
+    }
+
     fn restore_from_history(&self, name: &str, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let (began, terminal, new_name) =
             (Instant::now(), Terminal::default(), self.new_name.as_deref().unwrap_or(name));
         let restored = connection::block_on(backup::on_cluster(target, async |cluster| {
-            let options = HistoryOptions { time_ms: self.at, wrong_clocks: self.clocks.rule(), rate: self.rate };
+            let options = HistoryOptions {
+                time_ms: self.at,
+                wrong_clocks: self.clocks.rule(),
+                expired: self.expired(),
+                rate: self.rate,
+            };
             restore_history(cluster, &terminal, (name, new_name), options).await
         }))?;
         let report = HistoryReport { restored, seconds: began.elapsed().as_secs_f64() };
@@ -132,6 +146,7 @@ impl Restore {
             resumes: self.resume,
             is_partial: self.partial,
             has_users: !self.without_users,
+            expired: self.expired(),
         };
         let report = connection::block_on(async {
             let (began, repository) = (Instant::now(), location.open(false)?);
@@ -193,7 +208,7 @@ fn as_text(RestoreReport { report, added_users, missing, ended_ms }: &RestoreRep
     let mut lines = vec![report.as_text("restored")];
     for (name, time_ms) in ended_ms {
         lines.push(output::wrapped(&format!(
-            "But {name} is as it was at {}: it was later deleted or truncated, or its history ended or lagged. Later transactions lack their writes to it.",
+            "But {name} is as it was at {}: it has no history, was later deleted or truncated, or its history lagged. Later transactions lack their writes to it.",
             times::show(*time_ms)
         )));
     }

@@ -99,6 +99,10 @@ pub enum Failure {
         .partitions.len(), .partitions.first().copied().unwrap_or_default()
     )]
     Incomplete { r: u8, partitions: Vec<u16> },
+    #[error("{what} is stored, but not of one instant, so it may hold a part of a transaction: {advice}")]
+    NoInstant { what: String, advice: String },
+    #[error("{0}, so nothing was imported: fix that, and run the import again")]
+    NotLoaded(Box<cartwheel_client::Error>),
     #[error("the reply has no explain events: the node does not support explain")]
     NotExplained,
     #[error("export incomplete: the reader closed the pipe")]

@@ -1,12 +1,14 @@
 //! The conversion of a file to JSON lines while it is read, so that all formats share limits, positions and resumption.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
-const LINES_AHEAD: usize = 4;
+/// Lines are handed over at these bytes, since a wake-up costs more than a line.
+const CHUNK_LEN: usize = 64 * 1024;
+const CHUNKS_AHEAD: usize = 4;
 
 /// Runs `convert` on a thread of its own, since a JSON parser can't pause. Its error ends the lines.
 pub fn converted<R: Read + Send + 'static>(
@@ -14,47 +16,66 @@ pub fn converted<R: Read + Send + 'static>(
     record_len_max: usize,
     convert: impl FnOnce(Bounded<R>, &mut Output) -> io::Result<()> + Send + 'static,
 ) -> io::Result<impl BufRead + Send> {
-    let (sender, lines) = sync_channel(LINES_AHEAD);
+    let (sender, lines) = sync_channel(CHUNKS_AHEAD);
     thread::Builder::new().name("converter".to_owned()).spawn(move || {
-        let read = Rc::new(Cell::new(0));
-        let mut output = Output { sender, read: Rc::clone(&read) };
-        let ended = convert(Bounded { text, read, record_len_max }, &mut output);
-        let _ = output.sender.send(ended.map(|()| Vec::new()));
+        let pending = Rc::new(RefCell::new(Pending { sender, lines: Vec::new(), read: 0 }));
+        let text = Bounded { text, pending: Rc::clone(&pending), record_len_max };
+        let ended = convert(text, &mut Output(Rc::clone(&pending)));
+        let mut pending = pending.borrow_mut();
+        let _ = pending.flush();
+        let _ = pending.sender.send(ended.map(|()| Vec::new()));
     })?;
     Ok(BufReader::new(Converted { lines: Some(lines), current: Cursor::default() }))
+}
+
+/// The lines that are not handed over yet.
+struct Pending {
+    sender: SyncSender<io::Result<Vec<u8>>>,
+    lines: Vec<u8>,
+    /// The bytes of the text since the last line.
+    read: usize,
+}
+
+impl Pending {
+    fn flush(&mut self) -> io::Result<()> {
+        if self.lines.is_empty() {
+            return Ok(());
+        }
+        self.sender.send(Ok(std::mem::take(&mut self.lines))).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
 }
 
 /// Text that fails once a single record is too long.
 pub struct Bounded<R> {
     text: R,
-    /// The bytes since the last line of the output.
-    read: Rc<Cell<usize>>,
+    pending: Rc<RefCell<Pending>>,
     record_len_max: usize,
 }
 
 impl<R: Read> Read for Bounded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let len_max = self.record_len_max;
-        if self.read.get() > len_max {
+        let (mut pending, len_max) = (self.pending.borrow_mut(), self.record_len_max);
+        if pending.read > len_max {
             return Err(io::Error::other(format!("it is longer than {len_max} bytes: is a quote not closed?")));
         }
+        // A pipe may block for long.
+        pending.flush()?;
         let len = self.text.read(buffer)?;
-        self.read.update(|read| read + len);
+        pending.read += len;
         Ok(len)
     }
 }
 
-pub struct Output {
-    sender: SyncSender<io::Result<Vec<u8>>>,
-    read: Rc<Cell<usize>>,
-}
+pub struct Output(Rc<RefCell<Pending>>);
 
 impl Output {
     /// Adds a line. Fails once the import has ended.
-    pub fn line(&mut self, mut line: Vec<u8>) -> io::Result<()> {
-        self.read.set(0);
-        line.push(b'\n');
-        self.sender.send(Ok(line)).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    pub fn line(&mut self, line: Vec<u8>) -> io::Result<()> {
+        let mut pending = self.0.borrow_mut();
+        pending.read = 0;
+        pending.lines.extend(line);
+        pending.lines.push(b'\n');
+        if pending.lines.len() < CHUNK_LEN { Ok(()) } else { pending.flush() }
     }
 }
 

@@ -17,6 +17,8 @@ const DELIMITERS: [u8; 3] = *b",;\t";
 
 pub struct Header {
     delimiter: u8,
+    /// Whether a space follows each delimiter of the header, and so belongs to the delimiter in the rows too.
+    is_spaced: bool,
     columns: Vec<Column>,
 }
 
@@ -42,7 +44,7 @@ impl Header {
         }
         let mut candidates = Vec::new();
         for delimiter in DELIMITERS {
-            let names = first_row(head, delimiter)?;
+            let names = Vec::from_iter(first_row(head, delimiter)?.iter().map(|name| name.trim().to_owned()));
             let missing = wanted.iter().find(|name| !names.iter().any(|own| own == *name));
             candidates.push((delimiter, names, missing));
         }
@@ -59,7 +61,9 @@ impl Header {
             return Err(io::Error::other(format!("two of its columns have the name {name:?}: rename one")));
         }
         let columns = names.into_iter().map(|name| Column { key_type: form.key_type(&name), name }).collect();
-        Ok(Self { delimiter, columns })
+        let spelt = first_row(head, delimiter)?;
+        let is_spaced = spelt.len() > 1 && spelt.iter().skip(1).all(|name| name.starts_with(' '));
+        Ok(Self { delimiter, is_spaced, columns })
     }
 
     /// Writes each row at the line on which it begins in the file.
@@ -106,6 +110,7 @@ impl Header {
         }
         let mut object = Vec::new();
         for (at, (cell, column)) in row.iter().zip(&self.columns).enumerate() {
+            let cell = if self.is_spaced && at > 0 { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
             if has_no_name(at) && !cell.is_empty() {
                 return Err(io::Error::other(format!(
                     "column {} has a value, and no name: name it in the header",
@@ -142,15 +147,14 @@ fn is_blank(row: &ByteRecord) -> bool {
     row.as_slice().trim_ascii().is_empty()
 }
 
-fn first_row(head: &[u8], delimiter: u8) -> io::Result<Vec<String>> {
+fn first_row(head: &[u8], delimiter: u8) -> io::Result<StringRecord> {
     for row in reader(delimiter).from_reader(head).into_byte_records() {
         let row = row?;
         if !is_blank(&row) {
-            let row = StringRecord::from_byte_record(row).map_err(|_| not_utf_8())?;
-            return Ok(row.iter().map(|name| name.trim().to_owned()).collect());
+            return StringRecord::from_byte_record(row).map_err(|_| not_utf_8());
         }
     }
-    Ok(Vec::new())
+    Ok(StringRecord::new())
 }
 
 fn not_utf_8() -> io::Error {

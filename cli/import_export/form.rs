@@ -19,25 +19,23 @@ pub enum Form {
     Keyed(KeyTemplate),
 }
 
+/// Whether a line may have the key of an earlier one. In other files than exports, that is a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RepeatedKey {
+    Allowed,
+    Refused,
+}
+
 impl Form {
-    pub fn entry_of(&self, line: &[u8]) -> Result<Entry, BadLine> {
+    pub fn entry_of(&self, line: &[u8]) -> Result<(Entry, RepeatedKey), BadLine> {
         match self {
-            Self::Export => Entry::from_line(line),
+            Self::Export => Ok((Entry::from_line(line)?, RepeatedKey::Allowed)),
             Self::Table(schema) => table_lines::entry_of(line, schema),
             Self::Keyed(template) => {
                 let attributes = Attributes { content_type: "application/json".to_owned(), metadata: Vec::new() };
                 let (key, bytes) = (template.key_of(line)?, line.trim_ascii().to_vec().into());
-                Ok(Entry { key, value: ItemValue { bytes, attributes, expires_ms: None } })
+                Ok((Entry { key, value: ItemValue { bytes, attributes, expires_ms: None } }, RepeatedKey::Refused))
             }
-        }
-    }
-
-    /// Whether a line may replace an earlier one. In other files than exports, a key that occurs twice is a mistake.
-    pub fn may_repeat_a_key(&self, line: &[u8]) -> bool {
-        match self {
-            Self::Export => true,
-            Self::Table(_) => table_lines::is_of_an_export(line),
-            Self::Keyed(_) => false,
         }
     }
 

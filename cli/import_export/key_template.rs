@@ -48,14 +48,19 @@ impl KeyTemplate {
         self.parts.iter().map(|(_, name)| name.clone()).collect()
     }
 
-    /// A number stands in a key as the object spells it.
+    /// A number stands in a key as the object spells it, but `1.0` as `1`: pandas writes whole numbers in both ways.
     pub fn key_of(&self, object: &[u8]) -> Result<Vec<u8>, BadLine> {
         let Members::<&RawValue>(members) = serde_json::from_slice(object).map_err(BadLine::NoPlainObject)?;
         let mut key = String::new();
         for (before, name) in &self.parts {
             let json = members.get(name).ok_or_else(|| BadLine::NoMember { name: name.clone() })?.get();
             let is_number = json.starts_with(|first: char| first == '-' || first.is_ascii_digit());
-            let text = if is_number { json.to_owned() } else { serde_json::from_str(json).unwrap_or_default() };
+            let whole = json.split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0'));
+            let text = if is_number {
+                whole.map_or(json, |(whole, _)| whole).to_owned()
+            } else {
+                serde_json::from_str(json).unwrap_or_default()
+            };
             if text.is_empty() {
                 return Err(BadLine::NoKeyPart { name: name.clone() });
             }
@@ -71,6 +76,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_whole_number_gives_one_key_with_and_without_a_point() {
+        let template: KeyTemplate = "{a}/{b}/{c}".parse().unwrap();
+        assert_eq!(template.key_of(br#"{"a":10.0,"b":1.50,"c":"2.0"}"#).unwrap(), b"10/1.50/2.0");
+    }
 
     proptest! {
         #[test]

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read};
 
 use bytes::Bytes;
-use tokio::sync::mpsc::Sender;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::ItemValue;
+use super::form::RepeatedKey;
 use super::json_lines::{BadLine, Entry, FileNote, LINE_LEN_MAX};
-use super::source::Reading;
+use super::readings::{Ended, Reading, ReadingSender};
 use super::{Form, Item, Named, Outcome, Position};
 use crate::output;
+
+const USUAL_LINE_LEN: usize = 2048;
 
 /// Reader of JSON lines that joins consecutive lines of one key into one item.
 pub struct Lines<R> {
@@ -92,7 +94,7 @@ impl<R: BufRead> Lines<R> {
         let mut line = Vec::new();
         while self.number < *count {
             match self.raw_line(&mut line)? {
-                RawLine::Whole if self.form.may_repeat_a_key(&line) => self.has_entries = true,
+                RawLine::Whole if matches!(self.form, Form::Export) => self.has_entries = true,
                 // A later line with the same key must not replace this one.
                 RawLine::Whole => drop(self.parse(&line)),
                 RawLine::TooLong | RawLine::End => return Ok(false),
@@ -101,31 +103,25 @@ impl<R: BufRead> Lines<R> {
         Ok(self.position() == *position)
     }
 
-    pub fn read(mut self, to: &Sender<Reading>) {
-        loop {
+    pub fn read(mut self, to: &mut ReadingSender) -> Result<(), Ended> {
+        let stop = loop {
             let (whole, problem) = match self.next_line() {
                 Line::Entry(entry) => (self.join(entry), None),
                 Line::Bad(cause) if self.has_entries || !cause.is_of_the_whole_file() => {
                     (self.take_pending(), Some(self.failed(cause)))
                 }
-                Line::Bad(cause) => return drop(to.blocking_send(self.stopped(cause))),
-                Line::Unreadable(cause) => {
-                    if let Some(last) = self.take_pending() {
-                        let _ = to.blocking_send(last);
-                    }
-                    return drop(to.blocking_send(self.stopped(cause)));
-                }
-                Line::End => break,
+                Line::Bad(cause) => break Some(self.stopped(cause)),
+                Line::Unreadable(cause) => break Some(self.stopped(cause)),
+                Line::End => break None,
             };
             for reading in whole.into_iter().chain(problem) {
-                if to.blocking_send(reading).is_err() {
-                    return;
-                }
+                to.send(reading)?;
             }
+        };
+        for reading in self.take_pending().into_iter().chain(stop) {
+            to.send(reading)?;
         }
-        if let Some(last) = self.take_pending() {
-            let _ = to.blocking_send(last);
-        }
+        Ok(())
     }
 
     /// Adds the entry to its key's item. Returns the previous item if it is complete.
@@ -168,7 +164,7 @@ impl<R: BufRead> Lines<R> {
     }
 
     fn next_line(&mut self) -> Line {
-        let mut line = Vec::new();
+        let mut line = Vec::with_capacity(USUAL_LINE_LEN);
         loop {
             match self.raw_line(&mut line) {
                 Err(cause) => return Line::Unreadable(cause),
@@ -184,12 +180,12 @@ impl<R: BufRead> Lines<R> {
     }
 
     fn parse(&mut self, line: &[u8]) -> Line {
-        let entry = match self.form.entry_of(line) {
-            Ok(entry) => entry,
+        let (entry, repeated) = match self.form.entry_of(line) {
+            Ok(parsed) => parsed,
             Err(cause) => return Line::Bad(cause),
         };
         self.has_entries = true;
-        if self.form.may_repeat_a_key(line) || self.keys.insert(xxh3_64(&entry.key)) {
+        if repeated == RepeatedKey::Allowed || self.keys.insert(xxh3_64(&entry.key)) {
             Line::Entry(entry)
         } else {
             Line::Bad(BadLine::Duplicate)
@@ -221,19 +217,18 @@ impl<R: BufRead> Lines<R> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::mpsc::channel;
-
     use super::*;
+    use crate::import_export::readings::{Delivery, readings};
 
     fn lines(text: &str) -> Lines<&[u8]> {
         Lines::new(text.as_bytes(), "p/".to_owned())
     }
 
     fn all(lines: Lines<&[u8]>) -> Vec<Reading> {
-        let (sender, mut receiver) = channel(100);
-        lines.read(&sender);
+        let (mut sender, receiver) = readings(Delivery::InBatches);
+        assert!(lines.read(&mut sender).is_ok() && sender.flush().is_ok());
         drop(sender);
-        std::iter::from_fn(|| receiver.blocking_recv()).collect()
+        receiver.all()
     }
 
     fn read(text: &str) -> Vec<Reading> {

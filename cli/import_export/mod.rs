@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   import:  tree, or any file as lines ─► reader thread ─► concurrently: read, compare, put ─► summary
-//!                                                                                 └─► journal
-//!   export:  pages of keys ─► concurrently: get, write its file ─► lines ─► summary
+//!                                          └─► an empty bucket: a bulk load      └─► journal
+//!   export:  pages of keys ─► at one instant ─► concurrently: get, write its file ─► lines ─► summary
 //! ```
 
 mod aws_manifest;
@@ -12,6 +12,7 @@ mod csv_quotes;
 mod csv_rows;
 mod file_tree;
 mod form;
+pub mod instant;
 mod item;
 mod journal;
 mod json_document;
@@ -19,10 +20,12 @@ pub mod json_lines;
 mod key_template;
 mod line_file;
 mod lines;
+mod loader;
 mod new_file;
 pub mod plain_export;
 mod position;
 mod progress;
+mod readings;
 mod sink;
 mod source;
 mod source_file;
@@ -45,10 +48,12 @@ pub use form::Form;
 pub use item::{Item, ItemValue, ms_of, now_ms};
 pub use journal::{ImportId, Journal, JournalError};
 pub use key_template::KeyTemplate;
+pub use loader::Loader;
 pub use position::Position;
 pub use progress::{Progress, progress_bar};
+pub use readings::{Reading, Readings};
 pub use sink::{Place, Placed, Sink};
-pub use source::{Reading, Source, StartError};
+pub use source::{Source, StartError};
 pub use source_file::Syntax;
 pub use summary::{Named, Outcome, Summary};
 pub use turns::{Turn, Turns};

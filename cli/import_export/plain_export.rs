@@ -1,15 +1,15 @@
 //! The lines of `export --plain`: JSON objects without keys or type tags, as tools for analysis read them.
 
 use cartwheel::table::TableSchema;
-use cartwheel_client::Value;
+use cartwheel_backup::ItemValue;
 use cartwheel_items::{decode_item, plain_json};
 use serde_json::value::RawValue;
 
 use super::json_document::one_line;
 
 /// The line of a key, with its newline; or why the key has none.
-pub fn line_of(table: Option<&TableSchema>, values: &[Value]) -> Result<Vec<u8>, String> {
-    let [Value { bytes, .. }] = values else {
+pub fn line_of(table: Option<&TableSchema>, values: &[ItemValue]) -> Result<Vec<u8>, String> {
+    let [ItemValue { bytes, .. }] = values else {
         return Err(format!("it has {} values: merge them, or leave out --plain", values.len()));
     };
     let line = match table {

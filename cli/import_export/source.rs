@@ -7,23 +7,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use tokio::sync::mpsc::{Receiver, Sender, channel};
-
 use super::lines::Lines;
+use super::readings::{Delivery, Ended, Reading, ReadingSender, Readings, readings};
 use super::source_file::{SourceFile, Syntax};
 use super::tree::{self, FoundFile, NotAFile};
-use super::{Form, Item, ItemValue, Named, Outcome, Position, Shape, table_files};
+use super::{Form, Item, ItemValue, Named, Outcome, Position, STANDARD_STREAM, Shape, table_files};
 use crate::output;
-
-const READ_AHEAD: usize = 16;
-
-#[derive(Debug)]
-pub struct Reading {
-    /// The item, or the outcome of an item that can't be read.
-    pub item: Result<Item, Outcome>,
-    /// The position to resume from once this item and all earlier items are imported.
-    pub position: Option<Position>,
-}
 
 #[derive(Debug)]
 pub enum StartError {
@@ -39,6 +28,7 @@ type FileAttributes = BTreeMap<Vec<u8>, ItemValue>;
 
 type FileLines = Lines<Box<dyn BufRead + Send>>;
 
+#[derive(Clone)]
 pub struct Source {
     pub path: PathBuf,
     pub shape: Shape,
@@ -62,8 +52,9 @@ impl Source {
     }
 
     /// Starts the reader thread. Seeking to the resume position may take a while.
-    pub fn start(self) -> Result<Receiver<Reading>, StartError> {
-        let (sender, receiver) = channel(READ_AHEAD);
+    pub fn start(self) -> Result<Readings, StartError> {
+        let is_stored = self.path.as_os_str() != STANDARD_STREAM && (self.path.is_file() || self.path.is_dir());
+        let (mut sender, receiver) = readings(if is_stored { Delivery::InBatches } else { Delivery::AtOnce });
         let (attributes, lines) = match self.shape {
             Shape::Tree => self.beside_tree()?,
             Shape::Jsonl => (FileAttributes::new(), Some(self.lines(&self.path)?)),
@@ -71,11 +62,12 @@ impl Source {
         let reader = thread::Builder::new().name("reader".to_owned());
         reader.spawn(move || {
             if self.shape == Shape::Tree {
-                self.read_tree(&attributes, &sender);
+                self.read_tree(&attributes, &mut sender)?;
             }
             if let Some(lines) = lines {
-                lines.read(&sender);
+                lines.read(&mut sender)?;
             }
+            sender.flush()
         })?;
         Ok(receiver)
     }
@@ -132,17 +124,15 @@ impl Source {
         })
     }
 
-    fn read_tree(&self, attributes: &FileAttributes, to: &Sender<Reading>) {
+    fn read_tree(&self, attributes: &FileAttributes, to: &mut ReadingSender) -> Result<(), Ended> {
         for found in self.walk() {
             let path = found.as_ref().ok().map(|file| file.path.as_path());
             let path = path.and_then(|path| path.strip_prefix(&self.path).ok());
             let position = path.map(|path| Position::Path(path.to_owned()));
             let item = self.read_file(found, attributes);
-            // The receiver is gone, so the import has ended.
-            if to.blocking_send(Reading { item, position }).is_err() {
-                return;
-            }
+            to.send(Reading { item, position })?;
         }
+        Ok(())
     }
 
     fn read_file(&self, found: Result<FoundFile, NotAFile>, attributes: &FileAttributes) -> Result<Item, Outcome> {
@@ -210,15 +200,15 @@ mod tests {
             syntax: None,
             form: Form::Export,
         };
-        let mut items = source.start().unwrap();
-        let big = items.blocking_recv().unwrap();
+        let mut items = source.start().unwrap().all().into_iter();
+        let big = items.next().unwrap();
         let Err(Outcome::Skipped(big)) = big.item else {
             panic!("not skipped");
         };
         assert_eq!(big.reason, "6 bytes are over the bucket's limit of 5");
-        let small = items.blocking_recv().unwrap().item.unwrap();
+        let small = items.next().unwrap().item.unwrap();
         assert_eq!((&small.key[..], small.len()), (&b"p/small"[..], 5));
-        assert!(items.blocking_recv().is_none());
+        assert!(items.next().is_none());
     }
     #[test]
     fn a_tree_can_be_resumed_after_any_of_its_files() {
@@ -239,10 +229,7 @@ mod tests {
             syntax: None,
             form: Form::Export,
         };
-        let read = |after| -> Vec<Reading> {
-            let mut items = source(after).start().unwrap();
-            std::iter::from_fn(move || items.blocking_recv()).collect()
-        };
+        let read = |after| -> Vec<Reading> { source(after).start().unwrap().all() };
         let all = read(None);
         assert_eq!(all.len(), 5);
         for (index, reading) in all.iter().enumerate() {

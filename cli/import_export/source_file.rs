@@ -19,6 +19,8 @@ use crate::files;
 /// The most bytes that are looked at to tell what a file is.
 const HEAD_LEN_MAX: u64 = 64 * 1024;
 
+const READ_LEN: usize = 128 * 1024;
+
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +64,7 @@ impl SourceFile {
     }
 
     fn of(bytes: impl Read + Send + 'static, syntax: Syntax, form: &Form) -> io::Result<Self> {
-        let mut bytes: Box<dyn BufRead + Send> = Box::new(BufReader::new(bytes));
+        let mut bytes: Box<dyn BufRead + Send> = Box::new(BufReader::with_capacity(READ_LEN, bytes));
         if bytes.fill_buf()?.starts_with(&GZIP_MAGIC) {
             bytes = Box::new(BufReader::new(MultiGzDecoder::new(bytes)));
         }

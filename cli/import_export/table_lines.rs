@@ -2,29 +2,22 @@
 
 use cartwheel::table::TableSchema;
 use cartwheel_dynamodb::item_key;
-use cartwheel_items::{check_item, decode_any_item, encode_item};
-use serde::Deserialize;
-use serde_json::value::RawValue;
+use cartwheel_items::{ItemNotation, check_item, decode_with_notation, encode_item};
 
 use super::ItemValue;
+use super::form::RepeatedKey;
 use super::json_lines::{BadLine, Entry};
 
-pub fn entry_of(line: &[u8], schema: &TableSchema) -> Result<Entry, BadLine> {
+pub fn entry_of(line: &[u8], schema: &TableSchema) -> Result<(Entry, RepeatedKey), BadLine> {
     let bad = |cause: &dyn std::fmt::Display| BadLine::NoItem(cause.to_string());
-    let item = decode_any_item(line, schema).map_err(|cause| bad(&cause))?;
+    let (item, notation) = decode_with_notation(line, schema).map_err(|cause| bad(&cause))?;
     check_item(&item, schema).map_err(|cause| bad(&cause))?;
     let key = item_key(schema, &item).unwrap_or_default().to_vec();
-    Ok(Entry { key, value: ItemValue { bytes: encode_item(&item).into(), ..ItemValue::default() } })
-}
-
-pub fn is_of_an_export(line: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct Line<'a> {
-        #[serde(rename = "Item", borrow)]
-        item: &'a RawValue,
-    }
-    serde_json::from_slice(line).is_ok_and(|Line { item }| item.get().starts_with('{'))
+    let value = ItemValue { bytes: encode_item(&item).into(), ..ItemValue::default() };
+    Ok((
+        Entry { key, value },
+        if notation == ItemNotation::Export { RepeatedKey::Allowed } else { RepeatedKey::Refused },
+    ))
 }
 
 /// The line of a stored item.

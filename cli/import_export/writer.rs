@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket as Policy;
 use cartwheel::message::client::RequestError;
 use cartwheel_backup::increments;
 use cartwheel_client::{Bucket, Client, ConflictRule, Context, Error, Map, QuorumKind, ValueType};
@@ -14,8 +15,7 @@ use super::{Item, ItemValue, Named, Outcome, now_ms};
 pub struct Writer {
     pub client: Client,
     pub bucket: Bucket,
-    pub value_type: ValueType,
-    pub conflict: ConflictRule,
+    pub policy: Policy,
     pub has_ttl: bool,
     /// Whether keys are written without being read first.
     pub blind: bool,
@@ -32,38 +32,28 @@ enum Held {
 }
 
 impl Writer {
-    pub async fn write(&self, mut item: Item) -> Outcome {
-        let now_ms = now_ms(&self.client);
-        item.values.retain(|value| !value.has_expired(now_ms));
-        if item.values.is_empty() {
-            return Outcome::Expired;
-        }
-        let (name, bytes) = (item.name.clone(), item.len());
-
-        let replaced = match self.value_type {
-            ValueType::Bytes if item.values.len() > 1 && self.conflict != ConflictRule::Siblings => {
-                if self.only_missing && matches!(self.held(&item).await, Ok(Held::Kept)) {
-                    return Outcome::Unchanged;
-                }
-                let siblings = item.values.len();
-                let cause = format!("it has {siblings} siblings, and this bucket keeps one value: merge them first");
-                return Outcome::Skipped(Named::new(name, cause));
+    pub async fn write(&self, item: Item) -> Outcome {
+        let (key, value_type) = (item.key.clone(), self.policy.value_type);
+        let map = (value_type == ValueType::Map).then(|| self.bucket.map(&key));
+        let item = match checked(item, &self.policy, map.as_ref(), now_ms(&self.client)) {
+            Ok(item) => item,
+            Err(Outcome::Skipped(_))
+                if self.only_missing
+                    && value_type == ValueType::Bytes
+                    && self.bucket.get(&key).await.is_ok_and(|object| !object.is_absent()) =>
+            {
+                return Outcome::Unchanged;
             }
-            ValueType::Bytes => self.replace(item).await,
-            ValueType::Set => self.replace_set(item).await,
-            ValueType::Map => match fields(item.values, &self.bucket.map(&item.key)) {
-                Some(wanted) => self.replace_map(&item.key, wanted).await,
-                None => {
-                    let cause = r#"each field of a map needs a name of its own, in the metadata [["value",NAME]], or [["counter",NAME]] and a decimal total"#;
-                    return Outcome::Skipped(Named::new(name, cause));
-                }
-            },
-            ValueType::Counter => match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
-                Some(wanted) => self.replace_counter(&item.key, wanted, &item.values[0]).await,
-                None => {
-                    return Outcome::Skipped(Named::new(name, "a counter has one value: a signed 64-bit number"));
-                }
-            },
+            Err(outcome) => return outcome,
+        };
+        let (name, bytes) = (item.name.clone(), item.len());
+        let replaced = match (value_type, &map) {
+            (_, Some(map)) => self.replace_map(&key, fields(item.values, map).unwrap_or_default()).await,
+            (ValueType::Set, _) => self.replace_set(item).await,
+            (ValueType::Counter, _) => {
+                self.replace_counter(&key, total(&item.values).unwrap_or(0), &item.values[0]).await
+            }
+            _ => self.replace(item).await,
         };
         match replaced {
             Ok(true) => Outcome::Transferred { bytes },
@@ -115,10 +105,40 @@ fn same(mut held: Vec<ItemValue>, mut wanted: Vec<ItemValue>, has_ttl: bool) -> 
 
 fn refused(name: String, error: &Error) -> Outcome {
     match error.refusal() {
-        Some(RequestError::ValueTooLarge { len, limit }) => too_large(name, *len, *limit),
-        Some(refusal @ RequestError::KeyLength { .. }) => Outcome::Skipped(Named::new(name, refusal)),
+        Some(refusal @ (RequestError::ValueTooLarge { .. } | RequestError::KeyLength { .. })) => {
+            refused_by_node(name, refusal)
+        }
         _ => Outcome::Failed(Named::new(name, error)),
     }
+}
+
+pub(super) fn refused_by_node(name: String, refusal: &RequestError) -> Outcome {
+    match refusal {
+        RequestError::ValueTooLarge { len, limit } => too_large(name, *len, *limit),
+        RequestError::KeyLength { .. } => Outcome::Skipped(Named::new(name, refusal)),
+        _ => Outcome::Failed(Named::new(name, refusal)),
+    }
+}
+
+/// An item without the values that have expired at `now_ms`, or the outcome of an item that the bucket can't hold. `map` is
+/// any key of a bucket of maps.
+pub(super) fn checked(mut item: Item, policy: &Policy, map: Option<&Map>, now_ms: u64) -> Result<Item, Outcome> {
+    item.values.retain(|value| !value.has_expired(now_ms));
+    let siblings = item.values.len();
+    let cause = match policy.value_type {
+        _ if siblings == 0 => return Err(Outcome::Expired),
+        ValueType::Bytes if siblings > 1 && policy.conflict != ConflictRule::Siblings => {
+            format!("it has {siblings} siblings, and this bucket keeps one value: merge them first")
+        }
+        ValueType::Map if map.and_then(|map| fields(item.values.clone(), map)).is_none() => {
+            r#"each field of a map needs a name of its own, in the metadata [["value",NAME]], or [["counter",NAME]] and a decimal total"#.to_owned()
+        }
+        ValueType::Counter if total(&item.values).is_none_or(|total| i64::try_from(total).is_err()) => {
+            "a counter has one value: a signed 64-bit number".to_owned()
+        }
+        _ => return Ok(item),
+    };
+    Err(Outcome::Skipped(Named::new(item.name, cause)))
 }
 
 impl Writer {
@@ -176,7 +196,7 @@ impl Writer {
     ///
     /// Increments go to owners alone, and all owners are read: otherwise a repeated import could miss an increment whose
     /// reply was lost, and count it twice.
-    pub(super) async fn replace_counter(&self, key: &[u8], wanted: i64, value: &ItemValue) -> Result<bool, Error> {
+    pub(super) async fn replace_counter(&self, key: &[u8], wanted: i128, value: &ItemValue) -> Result<bool, Error> {
         let object = self.bucket.get(key).r(QuorumKind::All).strict().await?;
         let mut values: Vec<ItemValue> = object.values.into_iter().map(ItemValue::from).collect();
         if self.only_missing && !values.is_empty() {
@@ -186,7 +206,7 @@ impl Writer {
         if values.pop_if(|held| !value.expires_as(held, self.has_ttl)).is_some() {
             self.bucket.delete(key).context(object.context).w(QuorumKind::All).strict().await?;
         }
-        let (held, wanted) = (total(&values), i128::from(wanted));
+        let held = total(&values);
         if held == Some(wanted) {
             return Ok(false);
         }

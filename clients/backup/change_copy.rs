@@ -24,6 +24,12 @@ const EXTRA_TIME_MAX: Duration = Duration::from_secs(30);
 /// The time that a closing gets beyond the client's timeout. Beside writes it takes some sixty round trips between the nodes.
 const CLOSING_TIME: Duration = Duration::from_secs(20);
 
+/// A node closes a few histories at a time.
+const TIME_PER_HISTORY: Duration = Duration::from_millis(20);
+
+/// The closings by which a backup looks for an instant that no merged change hides.
+const CLOSINGS_MAX: usize = 5;
+
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The requests for histories.
@@ -32,6 +38,13 @@ pub struct Histories<'a> {
     pub client: &'a Client,
     /// How long each request is retried.
     pub patience: Duration,
+}
+
+/// Whether copied changes give each key's value at the closed time. Only a temporary history can hide it (rule 28).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cut {
+    Exact,
+    Hidden,
 }
 
 /// Whether the reader of a page has reached the end that the bucket's history had when it was closed. Fails if the history
@@ -57,10 +70,11 @@ impl Histories<'_> {
     }
 
     /// Gives the first attempt `extra` time, and each retry more, since a slow cluster may need it.
-    async fn ask_within<M: Message>(self, message: &M, extra: Duration) -> Result<M::Reply, Error> {
+    pub async fn ask_within<M: Message>(self, message: &M, extra: Duration) -> Result<M::Reply, Error> {
         let began = Instant::now();
         loop {
-            match self.client.ask_with_extra_time(message, EXTRA_TIME_MAX.min(extra + began.elapsed())).await {
+            match self.client.ask_with_extra_time(message, EXTRA_TIME_MAX.min(extra + began.elapsed()).max(extra)).await
+            {
                 Err(error) if error.is_transient() && began.elapsed() < self.patience => sleep(RETRY_PAUSE).await,
                 reply => return reply,
             }
@@ -68,8 +82,9 @@ impl Histories<'_> {
     }
 
     pub async fn close(self, buckets: &[Bucket], backed_up_ms: u64) -> Result<HistoryClosed, Error> {
+        let extra = CLOSING_TIME + TIME_PER_HISTORY * buckets.len() as u32;
         let buckets = buckets.iter().map(|bucket| bucket.name.clone()).collect();
-        self.ask_within(&HistoryClose { buckets, backed_up_ms }, CLOSING_TIME).await
+        self.ask_within(&HistoryClose { buckets, backed_up_ms }, extra).await
     }
 
     /// The names of the buckets whose histories lag, as far as the nodes tell.
@@ -130,9 +145,8 @@ impl Histories<'_> {
         }
     }
 
-    /// The first change file of a backup whose copy begins now; `None` without a history that has begun.
-    pub async fn begin(self, repository: &Repository, manifest: &Manifest) -> Option<ChangeFile> {
-        let mut buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| bucket.has_history()).cloned());
+    /// The first change file of a backup whose copy of these buckets begins now; `None` without a history that has begun.
+    pub async fn begin(self, repository: &Repository, mut buckets: Vec<Bucket>) -> Option<ChangeFile> {
         if buckets.is_empty() {
             return None;
         }
@@ -158,29 +172,35 @@ impl Histories<'_> {
         manifest: &Manifest,
         mut file: ChangeFile,
     ) -> Result<Option<BackupInstant>, BackupError> {
-        let is_followed = |bucket: &&Bucket| bucket.has_history() && file.has(bucket.id);
-        let mut buckets = Vec::from_iter(manifest.buckets.iter().filter(is_followed).cloned());
+        let mut buckets = Vec::from_iter(manifest.buckets.iter().filter(|bucket| file.has(bucket.id)).cloned());
+        buckets.retain(Bucket::logs_changes);
         if buckets.is_empty() {
             return Ok(None);
         }
-        let closed = self.close_unless_lagging(repository, &mut buckets, 0).await;
-        let ids = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.id));
-        file.cursors.retain(|(id, _)| ids.contains(id));
-        let copied = match closed {
-            Ok(closed) => self.copy(repository, &manifest.id, &mut file, &buckets, &closed).await,
-            Err(error) => Err(error.into()),
-        };
-        match copied {
-            Ok(()) => {
-                let last_file = file.previous().to_owned();
-                Ok(Some(BackupInstant { time_ms: file.closed_ms, buckets: ids, last_file, ended: BTreeMap::new() }))
+        for _ in 0..CLOSINGS_MAX {
+            let closed = self.close_unless_lagging(repository, &mut buckets, 0).await;
+            let ids = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.id));
+            file.cursors.retain(|(id, _)| ids.contains(id));
+            let copied = match closed {
+                Ok(closed) => self.copy(repository, &manifest.id, &mut file, &buckets, &closed).await,
+                Err(error) => Err(error.into()),
+            };
+            match copied {
+                Ok(Cut::Exact) => {
+                    let (time_ms, last_file) = (file.closed_ms, file.previous().to_owned());
+                    return Ok(Some(BackupInstant { time_ms, buckets: ids, last_file, ended: BTreeMap::new() }));
+                }
+                Ok(Cut::Hidden) => {}
+                Err(BackupError::Request(error)) => {
+                    note_no_instant(repository, &error);
+                    return Ok(None);
+                }
+                Err(error) => return Err(error),
             }
-            Err(BackupError::Request(error)) => {
-                note_no_instant(repository, &error);
-                Ok(None)
-            }
-            Err(error) => Err(error),
         }
+        repository
+            .note("warning: the backup is not of one instant, since a key is written faster than it can be logged");
+        Ok(None)
     }
 
     /// Writes `file` and its successors for the backup `id`, up to the closed time. `closed` is the reply for `buckets`,
@@ -192,9 +212,9 @@ impl Histories<'_> {
         file: &mut ChangeFile,
         buckets: &[Bucket],
         closed: &HistoryClosed,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Cut, BackupError> {
         clock_steps::store(repository, &closed.clock_steps_ms).await?;
-        let mut len = 0;
+        let (mut len, mut cut) = (0, Cut::Exact);
         for (bucket, history) in buckets.iter().zip(&closed.histories) {
             let Some(position) = file.cursors.iter().position(|(id, _)| *id == bucket.id) else {
                 continue;
@@ -206,6 +226,10 @@ impl Histories<'_> {
                     self.ask(&HistoryRead { bucket: bucket.name.clone(), cursor, ..HistoryRead::default() }).await?;
                 has_all = has_reached(&page, bucket, history.end)?;
                 file.cursors[position].1 = page.cursor;
+                // A later segment only merges changes that the closed ones have already.
+                if page.changes.iter().any(|change| change.position.0 < history.end && change.hides(closed.time_ms)) {
+                    cut = Cut::Hidden;
+                }
                 for KeyChange { key, time_ms, new, new_version, old_version, .. } in page.changes {
                     len += len_of(&key, new.as_ref());
                     let version = new_version.max(old_version);
@@ -218,7 +242,8 @@ impl Histories<'_> {
             }
         }
         file.closed_ms = file.closed_ms.max(closed.time_ms);
-        file.write(repository, id).await
+        file.write(repository, id).await?;
+        Ok(cut)
     }
 }
 

@@ -24,7 +24,7 @@ use crate::prepare::prepare;
 use crate::repository::Listed;
 use crate::slice_index::SliceIndex;
 use crate::slice_reader::SliceReader;
-use crate::transaction_activity::TransactionActivity;
+use crate::temporary_history::TemporaryHistories;
 use crate::{BackupError, Repository};
 
 /// Slices that are read at a time. Each holds up to two segments in memory.
@@ -51,29 +51,13 @@ pub async fn create(
 ) -> Result<(Manifest, Totals), BackupError> {
     let nodes = Nodes::connect(target).await?;
     let mut manifest = first_checkpoint(&nodes, repository, options).await?;
-    let activity = TransactionActivity::survey(target.client).await;
-    let histories = Histories { client: target.client, patience: PATIENCE.min(options.prepare_timeout) };
-    // The repair then gives every owner the trims of all segments before the first of this file.
-    let mut first_changes = histories.begin(repository, &manifest).await;
-    if let Some(file) = first_changes.take_if(|_| failpoints::is_planted(PlantedBug::TakeTheInstantBeforeTheCopy)) {
-        manifest.instant = histories.finish(repository, &manifest, file).await?;
+    let temporary = TemporaryHistories::begin(target.client, &manifest.buckets).await;
+    if let Err(error) = &temporary.buckets {
+        repository.note(&format!("warning: the buckets without a history can't get a temporary one: {error}"));
     }
-    if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
-        prepare(&nodes, &*repository.host, options.prepare_timeout).await?;
-    }
-    // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
-    repository.save(&mut manifest, 0).await?;
-    let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
-    let has_transactions = follow_deletions(&nodes, repository, &mut manifest).await?;
-    if let Some(file) = first_changes {
-        manifest.instant = histories.finish(repository, &manifest, file).await?;
-    }
-    if manifest.instant.is_some() && !manifest.fuzzy_buckets().any(Bucket::is_linearizable) {
-        manifest.may_split_transactions = false;
-    } else if has_transactions && manifest.buckets.iter().any(Bucket::is_linearizable) {
-        manifest.may_split_transactions |=
-            !TransactionActivity::survey(target.client).await.has_rested_since(&activity);
-    }
+    let copied = copy(target, (&nodes, &temporary), repository, &mut manifest, options);
+    let (totals, checkpoints) = temporary.keep_during(copied).await?;
+    manifest.may_split_transactions = !manifest.is_one_instant();
     for note in [manifest.instant_note(), manifest.transaction_warning()].iter().flatten() {
         repository.note(note);
     }
@@ -91,6 +75,37 @@ pub async fn create(
         ));
     }
     Ok((manifest, totals))
+}
+
+/// Copies the records, and the changes up to the instant. Also returns the number of the last checkpoint.
+async fn copy(
+    target: &Target<'_>,
+    (nodes, temporary): (&Nodes, &TemporaryHistories<'_>),
+    repository: &Repository,
+    manifest: &mut Manifest,
+    options: &BackupOptions,
+) -> Result<(Totals, u32), BackupError> {
+    let histories = Histories { client: target.client, patience: PATIENCE.min(options.prepare_timeout) };
+    let logged = Vec::from_iter(manifest.buckets.iter().filter(|bucket| temporary.cover(bucket)).cloned());
+    // The repair then gives every owner the trims of all segments before the first of this file.
+    let mut first_changes = histories.begin(repository, logged).await;
+    if let Some(file) = first_changes.take_if(|_| failpoints::is_planted(PlantedBug::TakeTheInstantBeforeTheCopy)) {
+        manifest.instant = histories.finish(repository, manifest, file).await?;
+    }
+    if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
+        prepare(nodes, &*repository.host, options.prepare_timeout).await?;
+    }
+    // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
+    repository.save(manifest, 0).await?;
+    let read = read_slices(nodes, repository, manifest, options.rate).await?;
+    follow_deletions(nodes, repository, manifest).await?;
+    if let Some(file) = first_changes {
+        manifest.instant = histories.finish(repository, manifest, file).await?;
+    }
+    for bucket in &mut manifest.buckets {
+        bucket.set_temporary_history(false);
+    }
+    Ok(read)
 }
 
 /// The manifest of a backup that begins now, with the slices of its base.
@@ -145,7 +160,7 @@ async fn first_checkpoint(
 /// Keeps the selected buckets (all if `selection` is empty), and the internal buckets that a selected table needs.
 fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(), BackupError> {
     // Segments and outboxes that are copied at different times would have gaps, so a restore starts a new history.
-    buckets.retain(|bucket| !bucket.holds_history() && !bucket.is_deleted());
+    buckets.retain(|bucket| !bucket.holds_history() && !bucket.is_deleted() && !bucket.is_loading());
     if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
         return Err(BackupError::NoSuchBucket { bucket: name.clone() });
     }
@@ -158,17 +173,13 @@ fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(),
 }
 
 /// Updates the manifest for buckets that were truncated or deleted during the backup, whose records it holds only in
-/// part: they are recorded as empty, or left out. Returns whether the cluster can have transactions.
-async fn follow_deletions(
-    nodes: &Nodes,
-    repository: &Repository,
-    manifest: &mut Manifest,
-) -> Result<bool, BackupError> {
+/// part: they are recorded as empty, or left out.
+async fn follow_deletions(nodes: &Nodes, repository: &Repository, manifest: &mut Manifest) -> Result<(), BackupError> {
     let exports = join_all(nodes.up.values().map(|client| client.ask(&MetadataExport {}))).await;
     // A node may have failed during the backup, which then went on with the other owners.
     let newest = exports.into_iter().max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
     let Some(ExportedMetadata { buckets: current, users, deleted, .. }) = newest.transpose()? else {
-        return Ok(true);
+        return Ok(());
     };
     // The deletion of a bucket revokes its roles, which must not return for a new bucket of the same name.
     manifest.users = users;
@@ -181,8 +192,9 @@ async fn follow_deletions(
         match current.iter().find(|successor| successor.name == *name) {
             Some(successor) => {
                 if successor.id != bucket.id {
-                    repository
-                        .note(&format!("warning: {name} was truncated during the backup, and is recorded as empty"));
+                    repository.note(&format!(
+                        "warning: {name} was truncated or loaded during the backup, and is recorded as empty"
+                    ));
                 }
                 manifest.buckets.push(successor.clone());
             }
@@ -195,7 +207,7 @@ async fn follow_deletions(
         let all = current.iter().map(|bucket| bucket.id).chain(deleted.into_iter().rev());
         manifest.omitted = all.filter(|id| manifest.buckets.iter().all(|bucket| bucket.id != *id)).collect();
     }
-    Ok(current.iter().any(Bucket::holds_transactions))
+    Ok(())
 }
 
 /// Fails if an acknowledged write may be only on nodes that are down.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 
 use crate::item_value::time_of;
@@ -53,17 +54,23 @@ pub enum BackupError {
     )]
     WrittenSince { bucket: String },
     #[error(
-        "the bucket {bucket:?} has another type or conflict rule than the restored bucket: give a new name with --as"
+        "the bucket {bucket:?} has another type, conflict rule or primary key than the original, such as linearizable or not: give a new name with --as"
     )]
     BucketDiffers { bucket: String },
     #[error(
-        "{failed} keys, which are named above, were not restored into {bucket:?}: write them by hand, or truncate the bucket and restore it again"
+        "the bucket {bucket:?} does not take the key {key} ({cause}), so nothing was restored: give a new name with --as"
     )]
-    KeysFailed { bucket: String, failed: u64 },
+    KeyRefused { bucket: String, key: String, cause: Box<RequestError> },
+    #[error("{cause}, so nothing was restored into {bucket:?}: fix that, and run the restore again")]
+    Interrupted { bucket: String, cause: Box<cartwheel_client::Error> },
+    #[error("{cause}, so {bucket:?} has all restored keys or none: fix that, and run the restore again if it has none")]
+    NotCommitted { bucket: String, cause: Box<cartwheel_client::Error> },
     #[error(
-        "the restore has stopped at the key {key} ({cause}): fix that, delete the bucket {bucket:?} (truncate it, if it existed before), and restore it again"
+        "a client has written to {bucket:?} during the restore, so nothing was restored: give a new name with --as, or stop the clients, truncate the bucket and run the restore again"
     )]
-    Interrupted { bucket: String, key: String, cause: Box<cartwheel_client::Error> },
+    WrittenMeanwhile { bucket: String },
+    #[error("a key of {bucket:?} was written faster than its changes could be logged")]
+    TooBusy { bucket: String },
     #[error("{location} has no backup")]
     NoBackup { location: String },
     #[error("{location} has no backup {id}: `cartwheel backup list` shows the ids")]
@@ -126,14 +133,8 @@ pub enum BackupError {
         "the history of {bucket:?} has not begun: it begins once every member has heard of it, and all keys were read. See `cartwheel health`"
     )]
     NotBegun { bucket: String },
-    #[error(
-        "the history of {bucket:?} has ended during the restore: delete the new bucket (truncate it, if it existed before), and restore it again"
-    )]
+    #[error("the history of {bucket:?} has ended during the restore, so nothing was restored")]
     HistoryEnded { bucket: String },
-    #[error(
-        "{cause}, so {bucket:?} is not completely restored: fix that, delete the bucket (truncate it, if it existed before), and restore it again"
-    )]
-    Unread { bucket: String, cause: Box<cartwheel_client::Error> },
     #[error(
         "{cause}: the time in the name of each change file before it can be restored with --at, and --partial restores the backup without its changes"
     )]
@@ -163,12 +164,10 @@ pub enum BackupError {
     SeveralDeleted { bucket: String, deleted: Vec<(String, u64)> },
     #[error("the backup {backup} is not of one instant, so it can't be followed")]
     NoInstant { backup: String },
-    #[error(
-        "the backup {backup} does not have the bucket {bucket:?} at one instant, for lack of a history: leave out --at"
-    )]
+    #[error("the backup {backup} does not have the bucket {bucket:?} at one instant: leave out --at")]
     NotAtInstant { backup: String, bucket: String },
     #[error(
-        "the backup {backup} has {bucket} only up to {}, since that bucket was later deleted or truncated, or its history ended or lagged: restore it to that time or an earlier one",
+        "the backup {backup} has {bucket} only up to {}, since that bucket has no history, was later deleted or truncated, or its history lagged: restore it to that time or an earlier one",
         utc(*.time_ms)
     )]
     BucketEnded { backup: String, bucket: String, time_ms: u64 },

@@ -157,7 +157,12 @@ impl Followed {
         let (Some(instant), Some(last)) = (&mut manifest.instant, links.last()) else {
             return Ok(Self { id, selection, buckets: BTreeSet::new(), next: None });
         };
-        let buckets = instant.buckets.clone();
+        let mut buckets = instant.buckets.clone();
+        // A temporary history has ended with its backup.
+        buckets.retain(|id| manifest.buckets.iter().any(|bucket| bucket.id == *id && bucket.has_history()));
+        if buckets.is_empty() {
+            return Ok(Self { id, selection, buckets, next: None });
+        }
         instant.last_file.clone_from(&last.checksum);
         let next = match change_files::chain(repository, &manifest).await {
             Ok(_) => ChangeFile::after(repository, last).await,
@@ -210,7 +215,7 @@ impl Followed {
                 file.cursors.iter().filter_map(|(id, _)| ends_ms.get(id).copied()).fold(closed.time_ms, u64::min);
             let until = HistoryClosed { time_ms, ..closed.clone() };
             match histories.copy(repository, &self.id, &mut file, &buckets, &until).await {
-                Ok(()) => self.next = Some(file),
+                Ok(_) => self.next = Some(file),
                 Err(BackupError::Request(error))
                     if matches!(error.refusal(), Some(RequestError::NotInHistory { .. })) =>
                 {

@@ -57,7 +57,7 @@ pub struct Manifest {
     pub is_finished: bool,
     /// Whether acknowledged writes may be missing, because too many nodes were unavailable.
     pub is_best_effort: bool,
-    /// Whether the backup may have some writes of a transaction and lack others.
+    /// Whether the backup may have some writes of a transaction and lack others, since it is not of one instant.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub may_split_transactions: bool,
     /// The ids of the buckets that were deleted or not selected, if the backup has intents, which may name them.
@@ -80,7 +80,7 @@ pub struct Manifest {
     pub instant: Option<BackupInstant>,
 }
 
-/// The one instant at which a backup has the buckets with a history. A restore redoes their changes up to that instant.
+/// The one instant at which a backup has the linearizable buckets. A restore redoes their changes up to that instant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupInstant {
     /// In milliseconds since 1970.
@@ -101,7 +101,7 @@ pub struct Summary {
     pub state: &'static str,
     #[serde(skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub may_split_transactions: bool,
-    /// The instant of the buckets with a history, in milliseconds since 1970.
+    /// The instant of the linearizable buckets, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
     pub instant_ms: Option<u64>,
     /// The newest instant that can be restored, which `backup follow` advances.
@@ -115,11 +115,11 @@ pub struct Summary {
 }
 
 impl Manifest {
-    /// The warning of the commands that create or restore the backup, if transactions ran during it.
+    /// The warning of the commands that create or restore the backup, if it is not of one instant.
     pub fn transaction_warning(&self) -> Option<String> {
         self.may_split_transactions.then(|| {
             format!(
-                "warning: the backup {} may hold only a part of some transactions, since it was not taken while all nodes were up and transactions paused, and not all linearizable buckets had a history",
+                "warning: the backup {} may hold only a part of some transactions, since it does not have all linearizable buckets at one instant",
                 self.id
             )
         })
@@ -130,19 +130,25 @@ impl Manifest {
         self.instant.as_ref().is_some_and(|instant| instant.buckets.contains(&bucket))
     }
 
-    /// The clients' buckets whose keys were copied at different times.
-    pub fn fuzzy_buckets(&self) -> impl Iterator<Item = &Bucket> {
-        self.buckets.iter().filter(|bucket| !is_of_nodes(&bucket.name) && !self.is_at_instant(bucket.id))
+    /// The clients' linearizable buckets whose keys were copied at different times.
+    fn fuzzy_buckets(&self) -> impl Iterator<Item = &Bucket> {
+        let is_of_clients = |bucket: &&Bucket| bucket.is_linearizable() && !is_of_nodes(&bucket.name);
+        self.buckets.iter().filter(is_of_clients).filter(|bucket| !self.is_at_instant(bucket.id))
     }
 
-    /// The note that names the buckets which are not at the backup's instant, if it has both kinds.
+    /// Whether the backup has all linearizable buckets at one instant.
+    pub fn is_one_instant(&self) -> bool {
+        self.fuzzy_buckets().next().is_none()
+    }
+
+    /// The note that names the linearizable buckets which are not at the backup's instant, if it has both kinds.
     pub fn instant_note(&self) -> Option<String> {
         let names = Vec::from_iter(self.fuzzy_buckets().map(|bucket| bucket.name.as_str()));
         let (named, others) = names.split_at(names.len().min(NAMED_MAX));
         let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
         (self.instant.is_some() && !names.is_empty()).then(|| {
             format!(
-                "not at one instant, for lack of a history: {}{more}. Each of their keys is as the backup {} has found it",
+                "not at one instant: {}{more}. Each of their keys is as the backup {} has found it",
                 named.join(", "),
                 self.id
             )

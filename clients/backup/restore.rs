@@ -20,7 +20,7 @@ use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Nodes;
 use crate::nodes::Target;
-use crate::restore_table::note_time_to_live;
+use crate::restore_target::{Expired, note_time_to_live};
 use crate::slice_records::SliceRecords;
 use crate::slice_writer::SliceWriter;
 use crate::verify::{Gap, intact_part};
@@ -43,6 +43,8 @@ pub struct RestoreOptions {
     /// True to leave out missing and damaged files.
     pub is_partial: bool,
     pub has_users: bool,
+    /// Only for the restore of one bucket.
+    pub expired: Expired,
 }
 
 #[derive(Debug, Default)]

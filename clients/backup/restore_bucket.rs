@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel::anti_entropy::merkle::leaf_of;
-use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::bucket::{Bucket, ValueType, is_of_nodes};
 use cartwheel::consensus::messages::transaction::{KeyAddress, TransactionRecord};
 use cartwheel::consensus::register::UnresolvedWrite;
 use cartwheel::key::{BucketId, KeyHash};
@@ -13,16 +13,17 @@ use cartwheel::time::WallTime;
 use cartwheel::version::Record;
 use cartwheel::version::crdt::{counter, map};
 use futures::TryStreamExt;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bucket_writer::{BucketWriter, KeyWrite};
 use crate::change_files::{self, BATCH_LEN, len_of};
 use crate::error::BackupError;
-use crate::item_value::{ItemValue, expired_values};
+use crate::item_value::{ItemValue, expired_values, now_ms};
 use crate::manifest::Manifest;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Target;
 use crate::repository::Repository;
 use crate::restore::{RestoreOptions, Restored};
+use crate::restore_target::{Expired, KeyWriter, Reading, RestoreTarget};
 use crate::slice_records::SliceRecords;
 use crate::verify::intact_part;
 
@@ -36,7 +37,7 @@ pub async fn restore_bucket(
 ) -> Result<Restored, BackupError> {
     let original = bucket_in(manifest, name)?;
     // The target is checked before the long verification, to fail fast, and again afterwards.
-    let mut writer = BucketWriter::open(target, &*repository.host, original, new_name).await?;
+    let restored = RestoreTarget::open(target.client, &*repository.host, original, new_name).await?;
     let mut transactions = transaction_segments(manifest);
     let of_bucket = Manifest {
         buckets: vec![original.clone()],
@@ -52,42 +53,47 @@ pub async fn restore_bucket(
         transactions = intact;
     }
     let source = Source { repository, transactions: &transactions, bucket: original };
-    writer.begin().await?;
-    let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), options.rate);
-    for index in &manifest.slices {
-        let slice = SliceRecords::open(repository, &manifest, index).await?;
-        for position in 0..index.segments.len() {
-            let keys = source.read(&slice, position, writer.time_of_expiry(), &mut writer.totals).await?;
-            writer.write(&meter, keys.into_iter().map(|(key, values)| (key, KeyWrite::Copy(values)))).await?;
-            meter.step();
+    // A value that had expired at the time of the backup is not revived, although its record may still have had it.
+    let saved_ms = manifest.instant.as_ref().map_or(manifest.saved.unsigned_abs() * 1000, |instant| instant.time_ms);
+    let saved = WallTime(saved_ms.min(now_ms(target.client)));
+    let fill = async |writer: &mut KeyWriter<'_>| {
+        for index in &manifest.slices {
+            let slice = SliceRecords::open(repository, &manifest, index).await?;
+            for position in 0..index.segments.len() {
+                let time = if options.expired == Expired::Revive { saved } else { writer.now };
+                for (key, values) in source.read(&slice, position, time, writer.totals).await? {
+                    writer.copy(key, values).await;
+                }
+                writer.meter.step();
+            }
         }
-    }
-    redo(repository, &manifest, &mut writer, &meter).await?;
-    drop(meter);
-    Ok(Restored { totals: writer.finish().await?, gaps, users: Vec::new() })
+        redo(repository, &manifest, writer).await
+    };
+    let name_of_source = format!("{} {name} {:?} {}", manifest.restore_id(), options.expired, options.is_partial);
+    // The time to live of a revived value counts from the start of the load.
+    let is_repeatable = !options.is_partial && options.expired == Expired::LeaveOut;
+    let reading = Reading { source: (xxh3_64(name_of_source.as_bytes()), is_repeatable), expired: options.expired };
+    let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), options.rate);
+    Ok(Restored { totals: restored.restore(reading, meter, fill).await?, gaps, users: Vec::new() })
 }
 
 /// Writes the changes up to the instant of a backup of one bucket.
-async fn redo(
-    repository: &Repository,
-    manifest: &Manifest,
-    writer: &mut BucketWriter<'_>,
-    meter: &Meter<'_>,
-) -> Result<(), BackupError> {
+async fn redo(repository: &Repository, manifest: &Manifest, writer: &mut KeyWriter<'_>) -> Result<(), BackupError> {
     let chain = change_files::chain(repository, manifest).await?;
     let mut files = change_files::read(repository, manifest, &chain);
-    let (mut writes, mut len) = (BTreeMap::new(), 0);
+    let (mut values, mut len) = (BTreeMap::new(), 0);
     while let Some(changes) = files.try_next().await? {
         for change in changes {
             len += len_of(&change.key, change.value.as_ref());
-            writes.insert(change.key, KeyWrite::Replace(change.value.map(ItemValue::from)));
+            values.insert(change.key, change.value.map(ItemValue::from));
         }
         if len >= BATCH_LEN {
-            writer.write(meter, std::mem::take(&mut writes)).await?;
+            writer.replace(std::mem::take(&mut values)).await;
             len = 0;
         }
     }
-    writer.write(meter, writes).await
+    writer.replace(values).await;
+    Ok(())
 }
 
 /// The part of a backup that has the transaction records, in all keyspaces.
@@ -132,7 +138,8 @@ fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, Backu
     manifest.buckets.iter().find(|bucket| bucket.name == name).ok_or_else(|| BackupError::UnknownBucket {
         backup: manifest.id.clone(),
         bucket: name.to_owned(),
-        known: Vec::from_iter(manifest.buckets.iter().map(|bucket| &*bucket.name)).join(", "),
+        known: Vec::from_iter(manifest.buckets.iter().map(|own| &*own.name).filter(|name| !is_of_nodes(name)))
+            .join(", "),
     })
 }
 

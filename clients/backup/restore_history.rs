@@ -15,8 +15,8 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ChangeCause, ClosedHistory, HistoryRead};
 use cartwheel_client::Error;
 use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bucket_writer::{BucketWriter, KeyWrite};
 use crate::change_copy::{Histories, PATIENCE, has_reached};
 use crate::change_files::{BATCH_LEN, len_of};
 use crate::clock_steps::WrongClocks;
@@ -25,6 +25,7 @@ use crate::host::Host;
 use crate::item_value::ItemValue;
 use crate::meter::{Meter, Totals};
 use crate::nodes::Target;
+use crate::restore_target::{Expired, KeyWriter, Reading, RestoreTarget};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RestoredHistory {
@@ -43,6 +44,7 @@ pub struct HistoryOptions {
     /// `None` restores what the deletion or truncation of the bucket has removed.
     pub time_ms: Option<u64>,
     pub wrong_clocks: WrongClocks,
+    pub expired: Expired,
     /// The most bytes per second.
     pub rate: Option<NonZeroU64>,
 }
@@ -54,37 +56,34 @@ pub async fn restore_history(
     target: &Target<'_>,
     host: &dyn Host,
     (name, new_name): (&str, &str),
-    HistoryOptions { time_ms, wrong_clocks, rate }: HistoryOptions,
+    HistoryOptions { time_ms, wrong_clocks, expired, rate }: HistoryOptions,
 ) -> Result<RestoredHistory, BackupError> {
     let histories = Histories { client: target.client, patience: PATIENCE };
     let (source, undo, before) = choose(histories, name, time_ms, wrong_clocks).await?;
     // No client can write a deleted bucket, so it gets its former name back.
     let new_name = if new_name == source.name { source.original_name() } else { new_name };
-    let mut writer = match BucketWriter::open(target, host, &source, new_name).await {
+    let restored = match RestoreTarget::open(target.client, host, &source, new_name).await {
         Err(BackupError::BucketNotEmpty { bucket }) if time_ms.is_none() && bucket == source.original_name() => {
             return Err(BackupError::WrittenSince { bucket });
         }
-        writer => writer?,
+        restored => restored?,
     };
-    writer.begin().await?;
-    let unread = |error| match error {
-        BackupError::Request(cause) => BackupError::Unread { bucket: new_name.to_owned(), cause },
-        error => error,
+    let fill = async |writer: &mut KeyWriter<'_>| {
+        copy_keys(target, &source, writer).await?;
+        writer.meter.step();
+        let closed = histories.close(std::slice::from_ref(&source), 0).await?;
+        let Some(mut after) = closed.histories.into_iter().find(|after| after.id == before.id) else {
+            return Err(BackupError::HistoryEnded { bucket: name.to_owned() });
+        };
+        if failpoints::is_planted(PlantedBug::UndoOnlyUntilTheCopy) {
+            after = before;
+        }
+        Undoer { histories, source: &source, undo, history: after }.run(writer).await
     };
-    let meter = Meter::start(host, "restore", 2, rate);
-    copy_keys(target, &source, &mut writer, &meter).await.map_err(unread)?;
-    meter.step();
-    let closed = histories.close(std::slice::from_ref(&source), 0).await.map_err(|error| unread(error.into()))?;
-    let Some(mut after) = closed.histories.into_iter().find(|after| after.id == before.id) else {
-        return Err(BackupError::HistoryEnded { bucket: name.to_owned() });
-    };
-    if failpoints::is_planted(PlantedBug::UndoOnlyUntilTheCopy) {
-        after = before;
-    }
-    let undoer = Undoer { histories, source: &source, undo, history: after };
-    undoer.run(&mut writer, &meter).await.map_err(unread)?;
-    drop(meter);
-    let (bucket, totals) = (new_name.to_owned(), writer.finish().await?);
+    // The copy of a bucket that clients write differs each time, so a second run replaces the first.
+    let reading = Reading { source: (xxh3_64(source.name.as_bytes()), false), expired };
+    let totals = restored.restore(reading, Meter::start(host, "restore", 2, rate), fill).await?;
+    let bucket = new_name.to_owned();
     Ok(RestoredHistory { bucket, source: source.name.clone(), instant_ms: undo.time_ms(), totals })
 }
 
@@ -119,8 +118,8 @@ async fn choose(
         return Err(BackupError::NoHistory { bucket });
     }
     let Some(time_ms) = time_ms else {
-        buckets.retain(Bucket::is_deleted);
-        // The newest may be what an interrupted restore has written, or what a second truncation has found.
+        buckets.retain(|own| own.deletion.as_ref().is_some_and(|deletion| own.name == name || !deletion.is_replaced));
+        // The newest may be what a second truncation has found.
         if buckets.len() > 1 {
             let deleted = buckets.iter().map(|own| (own.name.clone(), deleted_ms(own))).collect();
             return Err(BackupError::SeveralDeleted { bucket, deleted });
@@ -152,31 +151,17 @@ async fn choose(
 }
 
 /// Copies each key as a linearizable get finds it. A listing could hide a key behind a delete that is never chosen.
-async fn copy_keys(
-    target: &Target<'_>,
-    source: &Bucket,
-    writer: &mut BucketWriter<'_>,
-    meter: &Meter<'_>,
-) -> Result<(), BackupError> {
+async fn copy_keys(target: &Target<'_>, source: &Bucket, writer: &mut KeyWriter<'_>) -> Result<(), BackupError> {
     let mut watch = target.client.bucket(&source.name).watch().heartbeat(Duration::ZERO);
-    let mut batch = watch.next().await?;
     loop {
-        let now = writer.time_of_expiry();
-        let mut keys = Vec::with_capacity(batch.events.len());
+        let batch = watch.next().await?;
         for event in batch.events {
-            // A key may come again with a later state, which is not written: the undo replaces the key anyway.
-            match event.object.values.into_iter().next().map(ItemValue::from) {
-                Some(value) if value.has_expired(now.0) => writer.totals.expired_values += 1,
-                Some(value) => keys.push((event.key, KeyWrite::Copy(vec![value]))),
-                None => {}
-            }
+            // A key may come again with a later state, which the undo replaces anyway.
+            writer.copy(event.key, event.object.values.into_iter().map(ItemValue::from).collect()).await;
         }
         if !batch.has_unread_keys {
-            return writer.write(meter, keys).await;
+            return Ok(());
         }
-        let (written, next) = futures::join!(writer.write(meter, keys), watch.next());
-        written?;
-        batch = next?;
     }
 }
 
@@ -191,23 +176,23 @@ struct Undoer<'a> {
 /// A part of a history that fits into memory.
 struct Batch {
     /// Each key's value before its first change in the part.
-    old_values: BTreeMap<Bytes, KeyWrite>,
+    old_values: BTreeMap<Bytes, Option<ItemValue>>,
     /// The cursor of the next part, if there is one.
     next: Option<Bytes>,
 }
 
 impl Undoer<'_> {
     /// Undoes the last batch first, so that each key ends with the old value of its first change.
-    async fn run(&self, writer: &mut BucketWriter<'_>, meter: &Meter<'_>) -> Result<(), BackupError> {
+    async fn run(&self, writer: &mut KeyWriter<'_>) -> Result<(), BackupError> {
         let (mut earlier, mut cursor) = (Vec::new(), Bytes::new());
         let mut batch = self.read(&cursor).await?;
         while let Some(next) = batch.next {
             earlier.push(std::mem::replace(&mut cursor, next));
             batch = self.read(&cursor).await?;
         }
-        writer.write(meter, batch.old_values).await?;
+        writer.replace(batch.old_values).await;
         for cursor in earlier.iter().rev() {
-            writer.write(meter, self.read(cursor).await?.old_values).await?;
+            writer.replace(self.read(cursor).await?.old_values).await;
         }
         Ok(())
     }
@@ -225,7 +210,7 @@ impl Undoer<'_> {
                 let is_undone = matches!(self.undo, Undo::AllAfter(_)) || change.cause == ChangeCause::Expiry;
                 if is_undone && change.position.0 < self.history.end && !old_values.contains_key(&change.key) {
                     len += len_of(&change.key, change.old.as_ref());
-                    old_values.insert(change.key, KeyWrite::Replace(change.old.map(ItemValue::from)));
+                    old_values.insert(change.key, change.old.map(ItemValue::from));
                     if len >= BATCH_LEN {
                         let next =
                             HistoryCursor::at_position(self.history.id, (change.position.0, change.position.1 + 1));

@@ -190,6 +190,7 @@ pub mod tests {
             ttl_delay_ms: 0,
             stream: None,
             is_history_for_stream: false,
+            former_streams: Vec::new(),
             settings: String::new(),
         }
     }

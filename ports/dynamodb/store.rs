@@ -5,6 +5,7 @@ use std::time::Duration;
 use cartwheel::key::BucketId;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketKey, Get, GetSnapshot, Got, Put, RequestError};
+use cartwheel::message::hello::VERSION_OF_2_0;
 use cartwheel::table::{Index, TableSchema};
 use cartwheel_dynamodb_api::{
     Access, Changes, ClientToken, ClosedLog, Error, Position, Read, Store, StoredItem, Table, TableSize, Tags,
@@ -73,6 +74,15 @@ impl Store for ClusterStore<'_> {
         self.session.gateway.ring().buckets().filter_map(|bucket| table_of(bucket)).collect()
     }
 
+    fn deleted_tables(&self) -> Vec<Table> {
+        self.session.gateway.ring().buckets().filter_map(|bucket| tables::deleted_table_of(bucket)).collect()
+    }
+
+    fn shards_from_ms(&self) -> Option<u64> {
+        let ring = self.session.gateway.ring();
+        (ring.active_version() >= VERSION_OF_2_0).then(|| ring.layout().state().epoch.metadata.shards_from_ms)
+    }
+
     async fn refresh_tables(&self) -> Result<(), Error> {
         session::read(async || self.session.gateway.newest_ring().await).await.map(drop).map_err(translated)
     }
@@ -107,6 +117,10 @@ impl Store for ClusterStore<'_> {
 
     async fn read_history(&self, table: &Table, cursor: &[u8], limit: u32) -> Result<Changes, Error> {
         history::read(&self.session, table, cursor, limit).await
+    }
+
+    async fn seek_history(&self, table: &Table, time_ms: u64) -> Result<Position, Error> {
+        history::seek(&self.session, table, time_ms).await
     }
 
     fn has_changed_a_table(&self) -> bool {

@@ -10,8 +10,9 @@ use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketUpdate, Condition, Operation, RequestError, Store,
 };
+use cartwheel::message::hello::VERSION_OF_2_0;
 use cartwheel::ring::Ring;
-use cartwheel::table::TableSchema;
+use cartwheel::table::{StreamEnd, TableSchema};
 use cartwheel::table_buckets::TABLES_BUCKET;
 use cartwheel_dynamodb_api::{Error, ErrorName, Table, Tags};
 
@@ -22,14 +23,23 @@ use crate::session::{self, DEFAULT_TIMEOUT, Session};
 /// The most tries of a change that loses its compare-and-set to concurrent changes.
 const TRIES_MAX: usize = 16;
 
-/// The schema of a bucket, unless the bucket is no table, or is deleted and only kept for a restore.
+/// The schema of a bucket, unless the bucket is no table, is being loaded, or is deleted and only kept for a restore.
 pub fn schema_of(bucket: &Bucket) -> Option<&Arc<TableSchema>> {
-    bucket.table.as_ref().filter(|_| !bucket.is_deleted())
+    bucket.table.as_ref().filter(|_| !bucket.is_deleted() && !bucket.is_loading())
 }
 
 pub fn table_of(bucket: &Bucket) -> Option<Table> {
     let schema = Arc::clone(schema_of(bucket)?);
     Some(Table { name: bucket.name.clone(), id: bucket.id.0, schema, history_ms: bucket.history_ms })
+}
+
+/// A deleted or truncated table that has a stream, which has ended with the table.
+pub fn deleted_table_of(bucket: &Bucket) -> Option<Table> {
+    let (deletion, schema) = (bucket.deletion.as_ref()?, bucket.table.as_ref()?);
+    let mut stream = schema.stream?;
+    stream.end.get_or_insert(StreamEnd { time_ms: deletion.time_ms, segment: StreamEnd::WITH_THE_LOG });
+    let schema = Arc::new(TableSchema { stream: Some(stream), ..TableSchema::clone(schema) });
+    Some(Table { name: deletion.name.clone(), id: bucket.id.0, schema, history_ms: bucket.history_ms })
 }
 
 /// `None` if a bucket has the name. `request` is the id of the command.
@@ -74,6 +84,9 @@ pub async fn update(
             && let Some(stream) = &mut next.stream
         {
             stream.switch_at(history::close(session, &current).await?.end);
+        }
+        if ring.active_version() >= VERSION_OF_2_0 {
+            next.keep_replaced_stream(&current.schema, session.gateway.time().0);
         }
         match revise(session, &current, next, request).await {
             Err(RequestError::ConditionFailed { .. }) => {}

@@ -291,6 +291,7 @@ mod tests {
             ttl_delay_ms: 0,
             stream: None,
             is_history_for_stream: false,
+            former_streams: Vec::new(),
         };
         View { table: Some(Arc::new(schema)) }
     }

@@ -20,6 +20,8 @@ impl Ring {
         if metadata.restoring.is_some() {
             return next;
         }
+        metadata.follow_leases(entropy);
+        metadata.purge_surplus_streams();
         let mut missing = needed_buckets(metadata);
         let mut unused = Vec::new();
         for bucket in metadata.buckets.iter().filter(|bucket| bucket.is_derived()) {
@@ -47,7 +49,7 @@ fn needed_buckets(metadata: &Metadata) -> BTreeMap<String, Bucket> {
     let mut keyspaces = BTreeSet::new();
     for bucket in metadata.buckets.iter().filter(|bucket| bucket.is_linearizable() && !bucket.is_derived()) {
         keyspaces.insert(bucket.keyspace());
-        if bucket.has_history() {
+        if bucket.logs_changes() {
             needed.push(Bucket::of_history(bucket));
         }
         if let Some(schema) = &bucket.table

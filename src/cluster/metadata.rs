@@ -187,6 +187,7 @@ impl Ring {
     ) -> bool {
         matches!(change, BucketEdit::Truncate | BucketEdit::Delete)
             && !force
+            && !name.starts_with(crate::bucket::LOAD_PREFIX)
             && self.bucket(name).map_or(is_applied, |bucket| !bucket.is_linearizable())
             && !failpoints::is_planted(PlantedBug::TruncateWithAMajority)
     }
@@ -220,6 +221,9 @@ impl Ring {
         }
         check_edit_for_tables(bucket, &change)?;
         check_edit_for_history(bucket, &change)?;
+        if bucket.is_loading() && change != BucketEdit::Delete {
+            return Err(bad(format!("an import or a restore fills {name}, which can only be deleted")));
+        }
         // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
         let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
         let bucket = if sets_levels { bucket } else { self.set_policy(bucket) };
@@ -279,7 +283,10 @@ impl Ring {
     /// Fails if the floor has to rise, and the node has no verified time.
     pub fn with_round_floor(&self, mut next: Epoch, latest: Option<WallTime>) -> Result<Epoch, RequestError> {
         let floor_ms = self.layout.state().epoch.metadata.round_floor_ms;
-        let is_new = |bucket: &Bucket| bucket.is_linearizable() && self.bucket_of(bucket.id).is_none();
+        // No client sees the versions of segments, and a backup must not end all rounds.
+        let is_new = |bucket: &Bucket| {
+            bucket.is_linearizable() && !bucket.holds_history() && self.bucket_of(bucket.id).is_none()
+        };
         if next.metadata.round_floor_ms <= floor_ms && !next.metadata.buckets.iter().any(is_new) {
             return Ok(next);
         }
@@ -331,10 +338,10 @@ fn revise_feed(
 ) {
     let mut feed = metadata.feed(bucket.id);
     metadata.feeds.retain(|(id, _)| *id != bucket.id);
-    let Some(next) = next.filter(|next| next.id == bucket.id && next.has_feed()) else {
+    let Some(next) = next.filter(|next| next.id == bucket.id && next.has_change_log()) else {
         return;
     };
-    if !bucket.has_feed() {
+    if bucket.has_feed() != next.has_feed() {
         feed.nonce = entropy.next_u64();
     } else if next.feed_retention_ms > bucket.feed_retention_ms {
         let retention = u32::try_from(bucket.feed_retention_ms / 1000).unwrap_or(u32::MAX);

@@ -153,7 +153,7 @@ impl Ring {
             return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
         let bad = |cause| RequestError::BadBucket { cause };
-        if bucket.is_deleted() || bucket.holds_history() {
+        if bucket.is_deleted() || bucket.holds_history() || bucket.is_loading() {
             return Err(bad(format!("no backup has a bucket like {:.64}", bucket.name)));
         }
         if bucket.id.is_partitioned() != bucket.partitioned {

@@ -103,6 +103,7 @@ mod tests {
             ttl_delay_ms: 0,
             stream,
             is_history_for_stream: false,
+            former_streams: Vec::new(),
         };
         Bucket::of_table("orders".to_owned(), schema)
     }

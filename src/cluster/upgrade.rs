@@ -12,6 +12,7 @@ use crate::message::hello::{CLUSTER_VERSIONS, VersionRange};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::ring::layout::Epoch;
+use crate::time::WallTime;
 
 /// A cluster version in which a program can't be a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,6 +62,7 @@ impl Ring {
         &self,
         newest: u16,
         spoken: &BTreeMap<NodeId, Option<u16>>,
+        now: WallTime,
     ) -> Result<Option<Epoch>, RequestError> {
         if newest <= self.active_version() {
             return Ok(None);
@@ -81,6 +83,9 @@ impl Ring {
             }
         }
         Ok(Some(self.layout().state().epoch.revised(|metadata| {
+            if metadata.version < VERSION_OF_2_0 && newest >= VERSION_OF_2_0 {
+                metadata.shards_from_ms = now.0;
+            }
             metadata.version = newest;
             metadata.tables_scanned_by_key.extend(tables);
         })))

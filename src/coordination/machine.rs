@@ -365,6 +365,7 @@ impl<C> Coordinator<C> {
         };
         let (kind, held, waited) = (common.kind, common.held, common.waits_since(now));
         let mut step = Step {
+            ring: &self.ring,
             common,
             id,
             node: self.node,
@@ -394,6 +395,7 @@ impl<C> Coordinator<C> {
         self.held += common.held;
         let id = self.operations.insert_with(|id| {
             let state = start(&mut Step {
+                ring: &self.ring,
                 common: &mut common,
                 id,
                 node: self.node,

@@ -27,6 +27,7 @@ mod hinting;
 mod latency;
 mod linearizable;
 pub mod listing;
+pub mod load;
 mod machine;
 mod operation;
 mod options;

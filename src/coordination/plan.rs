@@ -11,6 +11,7 @@ use crate::limits::{
     FORWARD_AGE_TOLERANCE, LOADS_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME,
 };
 use crate::message::Message;
+use crate::message::client::ErrorKind;
 use crate::message::client::{Get, Part, QuorumOptions, RequestError};
 use crate::node::NodeId;
 use crate::replica::{ClientWrite, Terms};
@@ -104,6 +105,19 @@ pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
     QuorumOptions { strict: options.strict || key_request.condition().is_some(), ..options }
 }
 
+/// Refuses a write to a sealed bucket, and any request to a bucket that a load fills: even a get may write a register.
+#[cold]
+fn check_beside_a_load(Target { bucket, .. }: &Target, key_request: &KeyRequest) -> Result<(), RequestError> {
+    let (kind, message) = match key_request {
+        _ if bucket.is_loading() => {
+            (ErrorKind::NotAllowed, format!("an import or a restore fills {}: wait for its end", bucket.name))
+        }
+        KeyRequest::Get(_) => return Ok(()),
+        _ => (ErrorKind::Retry, format!("an import or a restore is replacing the bucket {:?}: try again", bucket.name)),
+    };
+    Err(RequestError::Other { kind, message })
+}
+
 impl<C> Coordinator<C> {
     /// Whether further requests should wait. The byte threshold leaves room for the records of the reads in flight.
     pub fn is_saturated(&self, is_disk_saturated: bool) -> bool {
@@ -125,6 +139,9 @@ impl<C> Coordinator<C> {
     pub(super) fn admit(&self, key_request: &KeyRequest) -> Result<Target, RequestError> {
         self.ring.check_not_restoring()?;
         let target = self.ring.locate(key_request.bucket(), key_request.key())?;
+        if target.bucket.is_loading() || self.ring.is_sealed(&target.bucket) {
+            check_beside_a_load(&target, key_request)?;
+        }
         let full = self.operations() >= OPERATIONS_MAX || self.held + key_request.len() > OPERATION_BYTES_MAX;
         if full { Err(RequestError::overloaded()) } else { Ok(target) }
     }

@@ -16,14 +16,15 @@ use crate::consensus::messages::register::AcceptorItem;
 use crate::coordination::transaction::UnresolvedTransaction;
 use crate::counters::CoordinatorCounters;
 use crate::gossip::failure::{Concern, LATE_AFTER};
-use crate::message::Kind;
+use crate::message::client::Get;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
+use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId};
 use crate::replica::messages::{ForwardItem, PutReason, ReplicaGetItem, ReplicaPutItem};
 use crate::replica::{Action, Command, RecordReply, ReplicaReply, Summary};
-use crate::ring::Target;
 use crate::ring::layout::View;
 use crate::ring::quorum::{Places, Quorum, Tally};
+use crate::ring::{Ring, Target};
 use crate::store::Address;
 use crate::store::Durability;
 use crate::store::ReplicaError;
@@ -79,6 +80,7 @@ pub(super) struct Step<'a, C> {
     pub(super) id: OperationId,
     pub(super) node: NodeId,
     pub(super) now: Moment,
+    pub(super) ring: &'a Ring,
     pub(super) options: &'a CoordinatorOptions,
     pub(super) secret: &'a ContextSecret,
     pub(super) p95: &'a mut ObservedP95,
@@ -359,10 +361,14 @@ impl<C> Step<'_, C> {
     }
 
     /// Replies to the client, unless the client already has a reply.
-    pub(super) fn reply(&mut self, outcome: Result<ClientReply, RequestError>) {
+    pub(super) fn reply(&mut self, mut outcome: Result<ClientReply, RequestError>) {
         if let Some(attempt) = self.common.attempt.take() {
             attempt.end(outcome, self);
         } else if let Some(client) = self.common.client.take() {
+            let bucket = &self.common.target.bucket;
+            if self.ring.is_sealed(bucket) && outcome.is_ok() && self.common.kind != Get::KIND {
+                outcome = Err(Ring::sealed_during_a_write(bucket));
+            }
             self.effects.push(Effect::Reply(client, outcome));
         }
     }

@@ -165,7 +165,7 @@ impl Cursor {
         cursor.check(scope)?;
         let now = self.time;
         let age = now.saturating_sub(cursor.time);
-        let retention = scope.bucket.feed_retention_ms / 1000;
+        let retention = scope.bucket.log_retention_ms() / 1000;
         if u64::from(age) > retention {
             return Err(stale(&format!("is {age} s old, and the feed's retention is {retention} s")));
         }
@@ -257,7 +257,7 @@ impl Cursor {
         }
         // A member that is up keeps trimming its log, and the cursor would become stale.
         let age_ms = u64::from(now.saturating_sub(self.horizon).saturating_sub(grace)) * 1000;
-        if age_ms < skip_logs_ms(scope.bucket.feed_retention_ms) { Skip::IfUnhealthy } else { Skip::Never }
+        if age_ms < skip_logs_ms(scope.bucket.log_retention_ms()) { Skip::IfUnhealthy } else { Skip::Never }
     }
 
     /// The request to each member for the ends of the logs in which this cursor has witnesses.

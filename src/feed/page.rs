@@ -206,7 +206,7 @@ impl Excerpts<'_> {
         // The logs must not be trimmed before the watch reads them. So a long scan pauses to read the logs whenever the
         // cursor lags by more than a quarter of the retention.
         let age_ms = u64::from(self.now.saturating_sub(cursor.time)) * 1000;
-        page.cursor.reads_logs_first = age_ms > self.scope.bucket.feed_retention_ms / 4;
+        page.cursor.reads_logs_first = age_ms > self.scope.bucket.log_retention_ms() / 4;
         page.cursor.unread = next_page_from;
         if !self.are_complete() {
             // The scan may have missed a record, such as one that only an unreachable member has. Forget the positions

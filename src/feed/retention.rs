@@ -36,14 +36,14 @@ pub(super) fn skip_logs_ms(retention_ms: u64) -> u64 {
 /// and a lagging watch would miss that delete.
 pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
     let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
-    let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
+    let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_change_log())?;
     let is_tombstone = Record::decode(record).ok()?.is_tombstone();
     if !is_tombstone {
         return None;
     }
     // Use the absolute difference. Otherwise a tombstone from a clock that was years ahead would stay for years.
     let age_ms = now.0.abs_diff(written);
-    (bucket.feed_retention_ms + MARGIN_MS).checked_sub(age_ms)
+    (bucket.log_retention_ms() + MARGIN_MS).checked_sub(age_ms)
 }
 
 /// One pass over a store's blocks, which removes those that are older than their bucket's retention.
@@ -82,7 +82,7 @@ impl Trim {
         };
         let bucket_end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
         let retention_ms = match ring.bucket_of(bucket) {
-            Some(bucket) => bucket.feed_retention_ms + skip_logs_ms(bucket.feed_retention_ms),
+            Some(bucket) => bucket.log_retention_ms() + skip_logs_ms(bucket.log_retention_ms()),
             None if ring.is_deleted(bucket) => 0,
             // The node may not have heard of the bucket yet, so keep its entries.
             None => u64::MAX,

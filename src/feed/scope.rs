@@ -50,7 +50,7 @@ impl Ring {
         let epoch = &self.layout().state().epoch;
         let nonce = epoch.metadata.feed(bucket).nonce;
         let feed = FeedId { bucket, nonce, lineage: epoch.lineage.id(), was_restored: epoch.metadata.was_restored };
-        if self.bucket_of(bucket)?.has_feed() { Some(feed) } else { None }
+        if self.bucket_of(bucket)?.has_change_log() { Some(feed) } else { None }
     }
 }
 

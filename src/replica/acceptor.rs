@@ -52,7 +52,28 @@ impl<A: Clone> Command<A> {
         if ring.check_not_lost(self.key.slice()).is_err() {
             return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::Rebuilding))));
         }
+        if self.is_fenced_off(ring) {
+            return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::UnknownBucket))));
+        }
         check_stage(ring, node, self.key.slice(), *stage).err().map(|reply| self.reply(ReplicaReply::Acceptor(reply)))
+    }
+
+    /// Whether the command is a write whose proposer has missed a seal, or a temporary history (HISTORY.md, rule 26).
+    fn is_fenced_off(&self, ring: &Ring) -> bool {
+        let (leases, id) = (ring.leases(), self.key.bucket());
+        if leases.fenced.is_empty() && leases.loads.is_empty() {
+            return false;
+        }
+        let (Some(bucket), is_fenced) = (ring.bucket_of(id), leases.fenced.contains(&id)) else {
+            return false;
+        };
+        match &self.action {
+            Action::Propose(_, proposal) => is_fenced && proposal.history < bucket.history_number,
+            Action::Acceptor(_, request) => request.as_accept().is_some_and(|(record, _)| {
+                ring.is_sealed(bucket) || is_fenced && register::history_of(record) < bucket.history_number
+            }),
+            _ => false,
+        }
     }
 }
 
@@ -394,6 +415,7 @@ impl<A: Clone> Replica<A> {
         if proposal.table.is_some() {
             evicted = state.cache_outcomes(&command.key, &mut self.dedup_histories);
         }
+        state.log_adopted_value(ballot, proposal.time);
         record.write(state.into_version(ballot, dot), ConflictRule::Linearizable);
         if let Some(disk) = disk_space::refuses_proposal(self.policy.disk, growth, found, &record) {
             return Err(AcceptorReply::Failed(ReplicaError::DiskFull(disk)));

@@ -41,6 +41,8 @@ pub enum Action {
     Write(Box<ClientWrite>),
     /// Merges another replica's record. The merge is refused if the local record is corrupt.
     Merge(Bytes),
+    /// Like `Merge`, for a bucket that a bulk load fills. That bucket has no proposer, so a register counts as a vote.
+    Load(Bytes),
     /// Like `Merge`, for a read repair for which a get waits.
     WriteBack(Bytes),
     /// Merges a record from an anti-entropy exchange, and drops the versions that the peer's clock proves obsolete.
@@ -163,6 +165,7 @@ impl<A> Command<A> {
             Action::Acceptor(..) | Action::Propose(..) => ReplicaReply::Acceptor(AcceptorReply::Failed(error)),
             Action::Write(_)
             | Action::Merge(_)
+            | Action::Load(_)
             | Action::WriteBack(_)
             | Action::Exchange(_)
             | Action::Purge(_)

@@ -14,7 +14,7 @@ use crate::version::Record;
 pub(super) fn refuses_merge<A>(disk: Option<DiskUsage>, command: &Command<A>, found: &Found) -> Option<DiskUsage> {
     DiskUsage::reaches(disk, DiskPressure::Exhausted)?;
     let (incoming, role) = match &command.action {
-        Action::Merge(record) => (record, Role::Replica),
+        Action::Merge(record) | Action::Load(record) => (record, Role::Replica),
         Action::WriteBack(record) => (record, Role::WriteBack),
         Action::Acceptor(_, request) => match request.as_accept()? {
             (record, AcceptReason::Write) => (record, Role::Replica),

@@ -103,7 +103,9 @@ fn reports_rewrites() -> bool {
 /// both have the same state, and otherwise counts as this store's own change.
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
-        Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),
+        Action::Merge(incoming) | Action::Load(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => {
+            (incoming, false)
+        }
         Action::Acceptor(_, request) => match request.as_accept() {
             Some((incoming, _)) => (incoming, false),
             None => return Arrival::Own,

@@ -21,6 +21,7 @@ use super::reply::RecordReply;
 use crate::anti_entropy::gc::{Clocks, SliceClock, SliceClocks};
 use crate::anti_entropy::merkle::{Forest, PageRead, Replaced, Sum, TreeNode};
 use crate::consensus::messages::register::AcceptorRequest;
+use crate::consensus::register::Ballot;
 use crate::consensus::register::DedupHistories;
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
@@ -483,6 +484,10 @@ impl<A: Clone> Replica<A> {
         let is_register = command.rule == ConflictRule::Linearizable;
         let before = (is_register || self.pipeline.feed.logs(&command.key)).then(|| found.clone());
         match (self.policy.decide(command, found, &self.pipeline.clocks, &self.pipeline.trees), before) {
+            (Decision::Store(record), Some(_)) if self.is_loaded_vote(command, &record) => {
+                self.pipeline.promises.cover(&command.key, &record);
+                Decision::Store(Record::with_vote(record, true))
+            }
             (Decision::Store(mut record), Some(before)) => {
                 if is_register {
                     self.pipeline.promises.cover(&command.key, &record);
@@ -496,6 +501,12 @@ impl<A: Clone> Replica<A> {
             }
             (decision, _) => decision,
         }
+    }
+
+    /// Whether a merge has left the register that a bulk load has sent. A copy would cost its first get a write.
+    fn is_loaded_vote(&self, command: &Command<A>, merged: &Bytes) -> bool {
+        matches!(&command.action, Action::Load(sent) if Record::is_vote(sent) && Ballot::of(sent) == Ballot::of(merged))
+            && self.promises().may_vote(command.key.slice())
     }
 
     /// Runs a command on the `found` record. Unlike the other indexes, a local index needs the whole replaced record.

@@ -17,6 +17,37 @@ use crate::store::ReplicaError;
 use crate::time::WallTime;
 use crate::version::Stamp;
 
+/// Asks what the receiver stores of a bucket, once it has a revision of the metadata and has synced its earlier writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSurvey {
+    pub bucket: crate::key::BucketId,
+    pub revision: u32,
+    /// The field `next` of the previous page; empty for the first page.
+    pub from: Bytes,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSurveyed {
+    /// The keys that the job `gc` will soon look at, among them all registers with an intent or an outbox.
+    pub due: Vec<Bytes>,
+    /// Empty after the last page.
+    pub next: Bytes,
+    /// Whether the receiver has a value of the bucket, also as a fallback.
+    pub has_values: bool,
+    pub is_rebuilding: bool,
+}
+
+/// Stores records of a bulk load at one of their owners.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct LoadRecords {
+    pub load: crate::key::BucketId,
+    /// An owner with another view refuses: it may have handed the slice over.
+    pub view: crate::ring::layout::View,
+    /// Keys with their records.
+    pub records: Vec<(Bytes, Bytes)>,
+}
+
 /// Merges records into a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -161,7 +192,7 @@ pub struct ForwardedItem {
 }
 
 cartwheel_wire::extensible!(Refused: ReplicaPut, ReplicaPutItem, ReplicaStored, ReplicaGet, ReplicaGetItem, ReplicaGot);
-cartwheel_wire::extensible!(Refused: Forward, ForwardItem, Forwarded, ForwardedItem);
+cartwheel_wire::extensible!(Refused: Forward, ForwardItem, Forwarded, ForwardedItem, LoadRecords);
 
 /// Hinted handoff: requests the next records that an owner has missed. The receiver delivers the records in
 /// [`ReplicaPut`]s before replying.

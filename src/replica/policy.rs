@@ -122,7 +122,9 @@ impl Policy {
                 let reply = self.read(None, found).with_leaf(trees.leaf_sum(&command.key));
                 Decision::ReplyOnceDurable(reply)
             }
-            Action::Merge(record) | Action::WriteBack(record) => self.merge(command, (record, None), found, clocks),
+            Action::Merge(record) | Action::Load(record) | Action::WriteBack(record) => {
+                self.merge(command, (record, None), found, clocks)
+            }
             Action::Exchange(exchanged) => {
                 let PulledRecord { record, clock } = &**exchanged;
                 self.merge(command, (record, Some(clock)), found, clocks)

@@ -17,8 +17,8 @@ use crate::keyspace::Keyspace;
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
 use crate::ring::layout::JobSettings;
-use crate::ring::layout::Users;
 use crate::ring::layout::{Layout, LayoutMark, LayoutNews, MetadataDelta, Phase, Placement, SharedLayout};
+use crate::ring::layout::{Leases, Users};
 use crate::ring::quorum::{Quorum, QuorumKind, Zones};
 use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
@@ -40,6 +40,8 @@ pub struct Ring {
     /// The policy of each linearizable bucket before its last truncation, by name.
     truncated: BTreeMap<String, Arc<Bucket>>,
     keeps_deleted_buckets: bool,
+    /// See [`Leases::sealed`].
+    sealed: Vec<BucketId>,
     feeds: Arc<[BucketId]>,
     locally_indexed: Arc<BTreeMap<BucketId, Arc<Bucket>>>,
     /// One bucket for each combination of keyspace and quorums: thousands of tables share one.
@@ -67,6 +69,7 @@ pub struct Target {
 impl Ring {
     pub fn new(layout: SharedLayout, buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut ring = Self {
+            sealed: layout.state().epoch.metadata.leases.sealed(),
             layout,
             buckets: BTreeMap::new(),
             set_policies: BTreeMap::new(),
@@ -153,7 +156,7 @@ impl Ring {
         self.emptied.get(&id).copied()
     }
 
-    /// The buckets that have a change feed, in order.
+    /// The buckets that have a change log, in order.
     pub fn feeds(&self) -> &Arc<[BucketId]> {
         &self.feeds
     }
@@ -177,7 +180,7 @@ impl Ring {
     /// Recomputes `feeds` and `quorum_policies`.
     fn summarize_buckets(&mut self) {
         self.keeps_deleted_buckets = self.buckets.values().any(|bucket| bucket.is_deleted());
-        let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_feed()).map(|bucket| bucket.id));
+        let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_change_log()).map(|bucket| bucket.id));
         feeds.sort();
         self.feeds = feeds.into();
         let mut locally_indexed = BTreeMap::new();
@@ -299,6 +302,23 @@ impl Ring {
         self.bucket(&bucket.name)?;
         let message = format!("the bucket {:?} was truncated during the request: send it again", bucket.name);
         Err(RequestError::Other { kind: crate::message::client::ErrorKind::Retry, message })
+    }
+
+    pub fn leases(&self) -> &Leases {
+        &self.layout.state().epoch.metadata.leases
+    }
+
+    /// Whether a load replaces the bucket, or has replaced it, so that no write may succeed (BACKUP.md, "Bulk loads").
+    #[inline]
+    pub fn is_sealed(&self, bucket: &Bucket) -> bool {
+        self.sealed.contains(&bucket.id) && !bucket.is_deleted()
+    }
+
+    /// The error of a write that has begun before its bucket was sealed.
+    #[cold]
+    pub fn sealed_during_a_write(bucket: &Bucket) -> RequestError {
+        let message = format!("an import or a restore was replacing the bucket {:?} during the request", bucket.name);
+        RequestError::Other { kind: crate::message::client::ErrorKind::OutcomeUnknown, message }
     }
 
     pub fn last_deleted(&self) -> Option<BucketId> {

@@ -173,8 +173,7 @@ def test_a_stream_has_only_the_changes_between_its_start_and_its_end(client, str
     successor = client.update_table(TableName=table, **stream_of())["TableDescription"]["LatestStreamArn"]
     put(client, table, item("again"))
     assert events(Reader(streams, successor).rest()) == [("INSERT", "again")]
-    with refused("ResourceNotFoundException"):
-        streams.describe_stream(StreamArn=arn)
+    assert events(Reader(streams, arn).rest()) == [("INSERT", "within")]
 
 
 def test_recovery_is_the_history_of_a_table_unless_only_its_stream_needs_that(client, streams, run, table):
@@ -225,7 +224,7 @@ def test_a_disabled_stream_is_removed_after_a_day_with_a_history_that_only_it_ne
     client.delete_table(TableName=name)
 
 
-def test_no_old_arn_serves_a_truncated_deleted_or_restored_table(tmp_path):
+def test_the_stream_of_a_truncated_or_deleted_table_ends_and_stays_readable(tmp_path):
     backup = str(tmp_path / "backup")
     with LocalCluster(tmp_path / "source", nodes=1, settings=SMALL_CLUSTER) as node:
         client, streams = connect(url_of(node)), connect(url_of(node), "dynamodbstreams")
@@ -234,14 +233,17 @@ def test_no_old_arn_serves_a_truncated_deleted_or_restored_table(tmp_path):
         node.run("bucket", "truncate", "orders", "--yes")
         new = item("new", color="red")
         put(client, "orders", new)
-        with refused("ResourceNotFoundException"):
-            old.page()
-        (listed,) = streams.list_streams()["Streams"]
-        assert events(Reader(streams, listed["StreamArn"]).rest()) == [("INSERT", "new")]
+        assert (events(old.rest()), old.iterator) == ([("INSERT", "old")], None)
+        arns = [listed["StreamArn"] for listed in streams.list_streams()["Streams"]]
+        assert arns[1:] == [arn_of(client, "orders")]
         node.run("backup", "create", backup)
 
         client.delete_table(TableName="orders")
-        assert (client.list_tables()["TableNames"], streams.list_streams()["Streams"]) == ([], [])
+        assert client.list_tables()["TableNames"] == []
+        assert [listed["StreamArn"] for listed in streams.list_streams()["Streams"]] == arns
+        assert streams.describe_stream(StreamArn=arns[1])["StreamDescription"]["StreamStatus"] == "DISABLED"
+        last = Reader(streams, arns[1])
+        assert (events(last.rest()), last.iterator) == ([("INSERT", "new")], None)
         with pytest.raises(RuntimeError, match="several times") as refusal:
             node.run("restore", "--bucket=orders")
         deleted = re.findall(r"@deleted\.orders\.\w+", str(refusal.value))[-1]
@@ -253,3 +255,12 @@ def test_no_old_arn_serves_a_truncated_deleted_or_restored_table(tmp_path):
         node.run("restore", backup)
         client = connect(url_of(node))
         assert (scan(client, "orders"), arn_of(client, "orders"), history_ms(node.run, "orders")) == ([new], None, 0)
+
+
+def test_deleted_tables_with_streams_never_block_a_new_one(tmp_path):
+    with LocalCluster(tmp_path, nodes=1, settings=SMALL_CLUSTER) as node:
+        client, streams = connect(url_of(node)), connect(url_of(node), "dynamodbstreams")
+        for _ in range(129):
+            client.delete_table(TableName=create_table(client, "orders", **stream_of()))
+        put(client, create_table(client, "orders", **stream_of()), item("last"))
+        assert events(Reader(streams, arn_of(client, "orders")).rest()) == [("INSERT", "last")]

@@ -45,6 +45,7 @@ fn run_decoders(input: &[u8]) {
         ttl_delay_ms: 0,
         stream: None,
         is_history_for_stream: false,
+        former_streams: Vec::new(),
         settings: String::new(),
     };
     for old in [None, decode_item(ITEM.as_bytes()).ok()] {

@@ -271,6 +271,7 @@ fn proposed_with_history(operations: Vec<Operation>, history: u32) -> (Bytes, Ve
         out_of_space: None,
         table: None,
         history,
+        history_use: Default::default(),
     };
     let store = MemoryStore::new(MemoryMode::Immediate);
     let mut replica = Replica::new(ShardId(0), ContextSecret::new([7; 16]), 0, &mut Constant);

@@ -205,6 +205,10 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
     let large = async |client: &Client| client.bucket("large").get("longer than a frame").await.unwrap().values;
     let siblings = large(&copy).await;
     assert!(siblings.len() == 3 && siblings == large(&client).await);
+    on(&restored, &["bucket", "truncate", "large", "--yes"]).await.ok();
+    on(&restored, &["restore", target, "--bucket", "large"]).await.ok();
+    let loaded = large(&copy).await;
+    assert!(loaded.len() == 3 && siblings.iter().all(|sibling| loaded.contains(sibling)));
 }
 
 #[tokio::test]

@@ -197,7 +197,7 @@ async fn a_followed_backup_brings_back_a_lost_cluster_at_any_instant() {
     )
     .await;
     let backup = on(&cluster, &format!("backup create {location}")).await;
-    assert!(backup.stderr.contains("for lack of a history: default"), "{}", backup.stderr);
+    assert!(backup.ok().contains("The linearizable buckets are as they were at"));
     all(&cluster, &["put orders a 2", "delete orders b"]).await;
     let middle = mark(&cluster, "orders").await;
     follow_until(&cluster, &location, &middle).await;

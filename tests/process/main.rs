@@ -49,6 +49,7 @@ mod init;
 mod joining;
 mod killed;
 mod linearizable;
+mod loads;
 mod locked_commands;
 mod logins;
 mod lost_disk;

@@ -7,12 +7,13 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
+use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketKey, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, GetSnapshot,
     ItemAction, List, ListItems, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, SlowRequest, SlowRequests,
     SlowRequestsDescription, Transact, TransactItem, Watch,
 };
-use cartwheel::message::client::{HistoryClose, HistoryRead};
+use cartwheel::message::client::{HistoryClose, HistoryLease, HistoryRead, LeaseStep, LoadChange, LoadStep, LoadWrite};
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Message, Path, Sender, TABLE, decode_value, encode};
 use cartwheel_client::{BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit};
@@ -35,8 +36,8 @@ fn first_user_of_message(name: &str) -> &'static str {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
         | "BucketSizes" | "Survey" | "Ping" | "SlowRequests" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
-        "HistoryRead" | "HistoryClose" | "ListItems" => "reader",
-        "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
+        "HistoryRead" | "HistoryClose" | "HistoryLease" | "ListItems" => "reader",
+        "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" | "LoadChange" | "LoadWrite" => "writer",
         // The role is that of the extension's request, and these nodes have no extension.
         "AskExtension" => "monitor",
         "BucketCreate" | "BucketChange" => "owner",
@@ -117,6 +118,13 @@ fn body_without_key(name: &str) -> Bytes {
     match name {
         "HistoryRead" => encode(&HistoryRead { bucket: "default".to_owned(), ..HistoryRead::default() }),
         "HistoryClose" => encode(&HistoryClose { buckets: vec!["default".to_owned()], backed_up_ms: 0 }),
+        "HistoryLease" => encode(&HistoryLease { lease: 1, step: LeaseStep::Begin(vec!["default".to_owned()]) }),
+        "LoadChange" => {
+            encode(&LoadChange { name: "default".to_owned(), step: LoadStep::Abort(BucketId(0)), request: 0 })
+        }
+        "LoadWrite" => {
+            encode(&LoadWrite { name: "default".to_owned(), load: BucketId(0), first: 0, items: Vec::new() })
+        }
         "Watch" => encode(&Watch { bucket: "default".to_owned(), ..Watch::default() }),
         "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
         "Query" => encode(&Query { bucket: "default".to_owned(), ..Query::default() }),

@@ -106,7 +106,7 @@ async fn a_former_holder_of_a_lock_can_write_no_more() {
 }
 
 #[tokio::test]
-async fn contended_updates_all_commit_and_a_backup_says_whether_they_had_paused() {
+async fn contended_updates_all_commit_and_a_backup_beside_them_is_whole() {
     let (cluster, shop) = start().await;
     let (client, keys) = (shop.client(), [shop.item("a/total"), shop.item("b/total")]);
     let append = |values: &mut [Option<Bytes>]| {
@@ -133,11 +133,14 @@ async fn contended_updates_all_commit_and_a_backup_says_whether_they_had_paused(
             client.update_all(&keys, append).await.unwrap();
         }
     };
-    let torn = tokio::select! { biased; ended = on(&cluster, &create) => ended, never = busy => never };
-    assert!(torn.stderr.contains("a part of some transactions"), "{}", torn.stderr);
     let id = client.new_request_id();
     client.transact([shop.item("c/total").add(1)]).request_id(id).await.unwrap();
-    eventually(async || (!on(&cluster, &create).await.stderr.contains("transactions")).then_some(())).await;
+    let copies = async { (on(&cluster, &create).await, on(&cluster, "export shop -").await) };
+    let (backup, export) = tokio::select! { biased; ended = copies => ended, never = busy => never };
+    assert!(backup.ok().contains("as they were at"));
+    let mut lines = Vec::from_iter(export.ok().lines().map(|line| line.replace("b/total", "a/total")));
+    lines.retain(|line| line.contains("a/total"));
+    assert!(lines.len() == 2 && lines[0] == lines[1], "{lines:?}");
 
     let restored = Cluster::start().await;
     let restore = on(&restored, &format!("restore {}", place.path().join("backups").display())).await;

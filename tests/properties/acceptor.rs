@@ -49,6 +49,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         out_of_space: None,
         table: None,
         history: 0,
+        history_use: Default::default(),
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)
     else {

@@ -89,6 +89,7 @@ fn propose(world: &mut World, request: u128, command: &'static str, out_of_space
         out_of_space,
         table: None,
         history: 0,
+        history_use: Default::default(),
     };
     match world.execute(&key(), Action::Propose(Stage(3), Box::new(proposal))).remove(0) {
         ReplicaReply::Proposed(proposed) => *proposed,

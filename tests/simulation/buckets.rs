@@ -244,6 +244,36 @@ fn clocks_that_were_all_ahead_purge_no_bucket_and_spoil_no_restore() {
 }
 
 #[test]
+fn clocks_that_were_all_behind_spoil_no_restore() {
+    crate::seeds::assert_clean(crate::cases::history_restores::after_clocks_behind);
+}
+
+#[test]
+fn backups_and_exports_without_a_history_are_of_one_instant_also_with_a_node_down() {
+    crate::seeds::assert_clean(crate::cases::copies::of_one_instant);
+}
+
+#[test]
+fn an_export_is_of_one_instant_beside_a_node_that_has_missed_its_history() {
+    crate::seeds::assert_clean(crate::cases::copies::beside_a_stale_node);
+}
+
+#[test]
+fn a_temporary_history_refuses_no_write_and_ends_by_itself() {
+    crate::seeds::assert_clean(crate::cases::copies::of_a_command_that_dies);
+}
+
+#[test]
+fn a_load_fails_rather_than_drop_a_put() {
+    crate::seeds::assert_clean(crate::cases::copies::loads_beside_puts);
+}
+
+#[test]
+fn tombstone_gc_drops_no_record_of_a_slow_load() {
+    crate::seeds::assert_clean(crate::cases::copies::loads_beside_tombstone_gc);
+}
+
+#[test]
 fn the_largest_values_do_not_stop_a_history() {
     crate::seeds::assert_clean(crate::cases::history_restores::of_the_largest_values);
 }

@@ -116,6 +116,10 @@ pub enum Feature {
     History,
     /// Clients race through different nodes: conditional puts, Redis pipelines, and puts behind a truncation.
     Races,
+    /// With `NewestVersion`: backups and exports of a bank without a history.
+    Instants,
+    /// With `NewestVersion`: bulk loads beside a client's put, and the undo of a deploy.
+    Loads,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -182,7 +186,7 @@ impl Feature {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
         drawn
-            .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges, Races])
+            .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges, Races, Instants, Loads])
             .chain(ALONE)
             .chain(faults.map(Fault))
     }
@@ -238,6 +242,8 @@ impl Features {
             (KeyLogs, 70),
             (DeadRanges, 80),
             (Races, 40),
+            (Instants, 35),
+            (Loads, 35),
         ] {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
@@ -331,7 +337,7 @@ impl Features {
         // These lose the disks of a majority, or run a node twice. One repair mechanism alone does not heal the buckets.
         let excluding = [SingleNode, OldSnapshot, Fault(FaultKind::RollBackAll), Fault(FaultKind::StartDuplicate)];
         if !self.has(NewestVersion) || excluding.into_iter().chain(ALONE).any(|feature| self.has(feature)) {
-            self.0.remove(&Races);
+            self.0.retain(|feature| !matches!(feature, Races | Instants | Loads));
         }
         if self.need_buckets() {
             self.0.insert(Values);

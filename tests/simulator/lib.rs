@@ -66,6 +66,7 @@ pub use clients::{
     RetryPolicy, Sdk, WriteJournal, back_up_beside_writes, change_layouts, change_member, check_tail_latency,
     follow_after_lost_files, follow_beside_a_backup, follow_ending_histories, table_definition, work,
 };
+pub use clients::{Loading, VAULT, back_up_vault, create_vault, export_vault, transfer, vault_repository};
 pub use convergence::Alone;
 pub use dice::Dice;
 pub use faults::{Fault, FaultKind, GrayFault, KeyChoice, MachineFault, Mix, Pair, Planned, links};

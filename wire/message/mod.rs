@@ -14,6 +14,7 @@ pub mod hello;
 pub mod messagepack;
 mod table;
 
+use crate::key::BucketId;
 use client::*;
 use hello::{Hello, Welcome};
 use serde::Serialize;

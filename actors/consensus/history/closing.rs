@@ -10,7 +10,7 @@ use std::time::Duration;
 use cartwheel::consensus::cdc::{CONTROL_KEY, ClockSteps, Control, Drainer};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
-use cartwheel::limits::{HISTORIES_MAX, WATCH_READS_MAX};
+use cartwheel::limits::{HISTORIES_MAX, TEMPORARY_HISTORIES_MAX, WATCH_READS_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BackupEnd, ErrorKind, Get, HistoryClose, HistoryClosed, RequestError};
 use cartwheel::ring::Ring;
@@ -64,7 +64,7 @@ impl Closings {
 
     async fn serve(self: Arc<Self>, request: HistoryClose, envelope: Envelope) -> Result<HistoryClosed, RequestError> {
         let HistoryClose { buckets, backed_up_ms } = &request;
-        if buckets.len() > HISTORIES_MAX {
+        if buckets.len() > HISTORIES_MAX + TEMPORARY_HISTORIES_MAX {
             let cause = format!("it names {} buckets, and at most {HISTORIES_MAX} have a history", buckets.len());
             return Err(RequestError::Malformed { kind: HistoryClose::KIND.0, cause });
         }

@@ -103,6 +103,8 @@ impl Drainers {
                 });
             }
             self.publish(&running);
+            // Any node may drain a history next.
+            self.node.cluster_clock.recent_falls();
             tokio::select! {
                 biased;
                 Some(_aborted) = drains.next() => {}
@@ -148,7 +150,7 @@ impl Drainers {
 /// Each bucket with a history and its bucket of segments, by the id of the latter.
 fn histories(ring: &Ring) -> BTreeMap<BucketId, (Arc<Bucket>, Arc<Bucket>)> {
     let mut histories = BTreeMap::new();
-    for source in ring.buckets().filter(|bucket| bucket.has_history()) {
+    for source in ring.buckets().filter(|bucket| bucket.logs_changes()) {
         if let Ok(bucket) = ring.bucket(&source.history_name()) {
             histories.insert(bucket.id, (Arc::clone(source), Arc::clone(bucket)));
         }
@@ -195,6 +197,9 @@ impl Drain<'_> {
     /// Pushes the layout until every member has saved it, and then waits for the writes that began without it (rule 18).
     async fn announce(&self) {
         let node = self.passes.log.node;
+        if self.passes.source().is_ok_and(|source| source.has_temporary_history()) {
+            return;
+        }
         sleep(RETRY_PAUSE).await;
         while !self.is_announced.get() {
             let ring = node.ring();
@@ -211,6 +216,10 @@ impl Drain<'_> {
 
     async fn retain(&self) {
         let mut steady = SteadyTime::default();
+        // A temporary history is deleted as a whole.
+        if self.passes.source().is_ok_and(|source| source.has_temporary_history()) {
+            return;
+        }
         loop {
             if let Err(error) = self.drop_expired(&mut steady).await {
                 let history = &self.passes.log.bucket.name;

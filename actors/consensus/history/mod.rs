@@ -2,6 +2,7 @@
 
 mod closing;
 mod drainer;
+mod due_keys;
 mod log;
 mod pass;
 mod reads;

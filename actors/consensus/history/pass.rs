@@ -17,13 +17,15 @@ use cartwheel::consensus::messages::transaction::{AddressedStep, Step};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
-use cartwheel::message::client::{Operation, Put, QuorumOptions, RequestError, Watch};
+use cartwheel::message::client::{Operation, Put, QuorumOptions, RequestError, Watch, Watched};
 use cartwheel::message::encode;
 use cartwheel::time::WallTime;
 use cartwheel::version::RequestId;
 
+use super::due_keys::DueKeys;
 use super::log::Log;
 use crate::feed::Watches;
+use crate::runtime::SharedStats;
 
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -34,11 +36,20 @@ pub(super) struct Passes<'a> {
     source: BucketId,
     /// The end of the last clock step that is known to be stored.
     noted_ms: AtomicU64,
+    stored_steps: SharedStats<ClockSteps>,
+    due_keys: DueKeys,
 }
 
 impl<'a> Passes<'a> {
     pub(super) fn new(watches: &'a Watches, log: Log<'a>, source: BucketId) -> Self {
-        Self { watches, log, source, noted_ms: AtomicU64::new(0) }
+        Self {
+            watches,
+            log,
+            source,
+            noted_ms: AtomicU64::new(0),
+            stored_steps: SharedStats::default(),
+            due_keys: DueKeys::default(),
+        }
     }
 
     /// The current policy of the bucket, unless this history has ended.
@@ -75,19 +86,29 @@ impl<'a> Passes<'a> {
         let (source, Some(drainer)) = (self.source()?, known.as_mut()) else {
             return Ok(false);
         };
-        if source.has_first_history() {
+        let is_temporary = source.has_temporary_history();
+        if is_temporary && !self.log.node.ring().leases().fenced.contains(&source.id) {
+            return Err(RequestError::overloaded());
+        }
+        if source.has_first_history() || is_temporary {
             drainer.note_announcement();
         }
         self.trim(&source, &mut drainer.trims).await?;
-        let wait_ms = if drainer.may_wait() { Lag::POLL.as_millis() as u32 } else { 0 };
-        let watch = Watch { bucket: source.name.clone(), cursor: drainer.cursor.clone(), wait_ms, ..Watch::default() };
-        let page = self.watches.outboxes(&watch, PAGE_TIMEOUT).await;
+        let mut due = Vec::new();
+        if is_temporary && drainer.is_beginning() && drainer.last > 0 {
+            due = self.due_keys.next(&self.log, &source).await?;
+        }
+        let due_count = due.len();
+        let page = match due_count {
+            0 => self.read_feed(&source, drainer).await,
+            _ => Ok(Watched { events: due, cursor: drainer.cursor.clone(), ..Watched::default() }),
+        };
         // The name may have passed to another bucket during the read.
         if self.source()?.name != source.name {
             return Ok(false);
         }
         let page = match page {
-            Err(error @ RequestError::StaleCursor { .. }) if !watch.cursor.is_empty() => {
+            Err(error @ RequestError::StaleCursor { .. }) if !drainer.cursor.is_empty() => {
                 tracing::info!(bucket = source.name, %error, "a drainer reads all keys again");
                 drainer.cursor = Bytes::new();
                 return Ok(false);
@@ -100,12 +121,44 @@ impl<'a> Passes<'a> {
         let reached_ms =
             segment.as_ref().map_or(drainer.newest_ms, |segment| segment.newest_ms).max(drainer.control.floor_ms);
         self.note_clock_step(drainer, reached_ms, now).await?;
+        self.note_clock_falls().await?;
         if let Some(segment) = segment {
             let (number, control) = (drainer.last + 1, drainer.control);
             *known = None;
             *known = Some(self.append(&source, Drainer::after(number, &segment, control), &segment).await?);
         }
+        self.due_keys.advance(due_count);
         Ok(is_caught_up)
+    }
+
+    async fn read_feed(&self, source: &Bucket, drainer: &Drainer) -> Result<Watched, RequestError> {
+        // A temporary history reads no existing key. Its first segment only stores the cursor (rule 27).
+        let from_now = source.has_temporary_history() && drainer.last == 0;
+        let wait_ms = if drainer.may_wait() { Lag::POLL.as_millis() as u32 } else { 0 };
+        let (bucket, cursor) = (source.name.clone(), drainer.cursor.clone());
+        let watch = Watch { bucket, cursor, from_now, wait_ms, ..Watch::default() };
+        let page = self.watches.outboxes(&watch, PAGE_TIMEOUT).await?;
+        Ok(Watched { is_caught_up: page.is_caught_up && !from_now, ..page })
+    }
+
+    /// Stores the ranges in which the node has seen the cluster time fall (rule 23).
+    async fn note_clock_falls(&self) -> Result<(), RequestError> {
+        let mut falls = self.log.node.cluster_clock.recent_falls();
+        falls.retain(|range| !self.stored_steps.lock().covers(*range));
+        if falls.is_empty() {
+            return Ok(());
+        }
+        let (mut steps, version) = self.log.clock_steps().await?;
+        falls.retain(|range| !steps.covers(*range));
+        if !falls.is_empty() {
+            for (from_ms, until_ms) in falls {
+                tracing::warn!(history = self.log.bucket.name, from_ms, until_ms, "the cluster time has fallen");
+                steps.add((from_ms, until_ms));
+            }
+            self.log.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
+        }
+        *self.stored_steps.lock() = steps;
+        Ok(())
     }
 
     /// Stores the range of a clock step, if the history has reached a time that lies ahead (rule 23).

@@ -35,6 +35,11 @@ async fn read(node: &NodeContext, request: &HistoryRead) -> Result<HistoryPage, 
     let is_known = |ring: &Ring| bucket_of_segments(ring, &request.bucket, cursor).is_ok();
     let ring = node.shards.unknown.buckets.ring_with(is_known).await?;
     ring.check_not_restoring()?;
+    let source = ring.bucket(&request.bucket)?;
+    // Only the command that has closed a temporary history has a cursor of it.
+    if cursor.is_none() && source.has_temporary_history() {
+        return Err(RequestError::NotInHistory { name: source.name.clone(), cause: lack_of_history(source) });
+    }
     let log = Log { node, bucket: bucket_of_segments(&ring, &request.bucket, cursor)? };
     match page(&log, request, cursor).await {
         // The history has just ended, or an owner has not heard of it. A retry finds out which.
@@ -53,9 +58,13 @@ pub(super) fn bucket_of_segments(
         Ok(bucket) if cursor.is_none_or(|cursor| cursor.history == bucket.id) => return Ok(Arc::clone(bucket)),
         Ok(_) => "the cursor is of another bucket, or from before a truncation, a restore or `--history off`: read without a cursor".to_owned(),
         Err(_) if !source.is_linearizable() => "only a linearizable bucket or a table can have one".to_owned(),
-        Err(_) => format!("it has none: `cartwheel bucket update {} --history 7d` begins one", source.name),
+        Err(_) => lack_of_history(source),
     };
     Err(RequestError::NotInHistory { name: source.name.clone(), cause })
+}
+
+fn lack_of_history(source: &Bucket) -> String {
+    format!("it has none: `cartwheel bucket update {} --history 7d` begins one", source.name)
 }
 
 async fn page(

@@ -97,7 +97,11 @@ impl Steps {
         mut held: Option<&Arc<Reservation>>,
     ) -> Vec<Result<StepReply, RequestError>> {
         let knows_all = |ring: &Ring| {
-            steps.iter().all(|(key, _)| ring.bucket_of(key.bucket).is_some() || ring.is_deleted(key.bucket))
+            steps.iter().all(|(key, step)| match ring.bucket_of(key.bucket) {
+                // A proposer knows of a history, and a temporary one begins without the members that are cut off.
+                Some(bucket) => *step != Step::GetFloor || bucket.logs_changes(),
+                None => ring.is_deleted(key.bucket),
+            })
         };
         let ring = match self.shards.unknown.buckets.ring_with(knows_all).await {
             Ok(ring) => ring,
@@ -136,8 +140,8 @@ fn request_of(ring: &Ring, (key, step): &KeyStep) -> ControlFlow<Result<StepRepl
     };
     let options = QuorumOptions::default();
     ControlFlow::Continue(match step {
-        // A history that this node has not heard of has not begun.
-        Step::GetFloor if !bucket.has_history() => return ControlFlow::Break(Ok(StepReply::Floor(0))),
+        // A history that no majority has heard of has not begun.
+        Step::GetFloor if !bucket.logs_changes() => return ControlFlow::Break(Ok(StepReply::Floor(0))),
         Step::GetFloor => {
             let bucket = bucket.history_name();
             KeyRequest::Get(Get { bucket, key: CONTROL_KEY, context: Bytes::new(), options, part: None })

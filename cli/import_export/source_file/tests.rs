@@ -132,3 +132,9 @@ proptest! {
         assert_eq!(objects(file.into_inner().unwrap(), Csv), expected);
     }
 }
+
+#[test]
+fn a_space_after_every_delimiter_of_the_header_is_no_part_of_the_cells() {
+    assert_eq!(read("name, id\nAnn, 1\n", Syntax::Csv), read("name,id\nAnn,1\n", Syntax::Csv));
+    assert_eq!(read("name,id\nAnn, 1\n", Syntax::Csv).unwrap()[0].1["id"], " 1");
+}

@@ -62,6 +62,7 @@ fn read_schema(store: &impl Store, root: Member) -> Result<TableSchema, Error> {
         settings: String::new(),
         stream: None,
         is_history_for_stream: false,
+        former_streams: Vec::new(),
     };
     if let StreamChange::Enable(view) = options.stream {
         schema.stream = Some(TableStream::new(view, schema.created_ms, None));

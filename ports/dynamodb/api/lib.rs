@@ -23,6 +23,7 @@ mod single_items;
 mod store;
 mod stream_names;
 mod stream_records;
+mod stream_shards;
 mod streams;
 mod table_names;
 mod tables;

@@ -36,6 +36,8 @@ struct History {
     /// From segment 1.
     segments: Vec<Vec<KeyChange>>,
     dropped: u64,
+    /// The time of the next change.
+    now_ms: u64,
 }
 
 impl History {
@@ -67,8 +69,9 @@ impl Stored {
         let encoded = |item: &Item| Sibling { value: encode_item(item).into(), attributes: None, expires_ms: None };
         if self.table.history_ms > 0 {
             self.history.outboxes.push(KeyChange {
+                merged_from_ms: None,
                 position: (0, 0),
-                time_ms: 0,
+                time_ms: self.history.now_ms,
                 key: place.1.concat().into(),
                 cause,
                 old: self.items.get(&place).map(encoded),
@@ -87,6 +90,8 @@ impl Stored {
 /// Nothing in it expires by itself.
 #[derive(Default)]
 pub struct MemoryStore {
+    /// The time, which only a test moves.
+    pub now_ms: Cell<u64>,
     tables: RefCell<BTreeMap<String, Stored>>,
     tokens: RefCell<BTreeMap<String, u64>>,
     last_id: Cell<u32>,
@@ -152,7 +157,10 @@ impl MemoryStore {
     }
 
     fn with<T>(&self, table: &Table, action: impl FnOnce(&mut Stored) -> T) -> Result<T, Error> {
-        self.tables.borrow_mut().get_mut(&table.name).map(action).ok_or_else(|| broken("table"))
+        let mut tables = self.tables.borrow_mut();
+        let stored = tables.get_mut(&table.name).ok_or_else(|| broken("table"))?;
+        stored.history.now_ms = self.now_ms.get();
+        Ok(action(stored))
     }
 
     fn next_id(&self) -> u32 {
@@ -204,7 +212,7 @@ impl MemoryStore {
 
 impl Store for MemoryStore {
     fn now_ms(&self) -> u64 {
-        0
+        self.now_ms.get()
     }
 
     fn reserve(&self, _: usize) -> Result<(), Error> {
@@ -225,6 +233,14 @@ impl Store for MemoryStore {
 
     fn tables(&self) -> Vec<Table> {
         self.tables.borrow().values().map(|stored| stored.table.clone()).collect()
+    }
+
+    fn deleted_tables(&self) -> Vec<Table> {
+        Vec::new()
+    }
+
+    fn shards_from_ms(&self) -> Option<u64> {
+        Some(0)
     }
 
     async fn refresh_tables(&self) -> Result<(), Error> {
@@ -257,6 +273,7 @@ impl Store for MemoryStore {
             {
                 stream.switch_at(stored.history.close());
             }
+            next.keep_replaced_stream(&stored.table.schema, self.now_ms());
             stored.revise(|bucket| bucket.with_schema(self.numbered(next)).with_history_for_stream());
             Ok(stored.table.clone())
         })?
@@ -273,7 +290,11 @@ impl Store for MemoryStore {
     }
 
     async fn close_history(&self, table: &Table) -> Result<ClosedLog, Error> {
-        self.with(table, |stored| ClosedLog { restorable_ms: Some((0, 0)), end: stored.history.close() })
+        self.with(table, |stored| ClosedLog {
+            restorable_ms: Some((0, 0)),
+            end: stored.history.close(),
+            time_ms: self.now_ms(),
+        })
     }
 
     fn history_cursor(&self, _: &Table, position: Position) -> Result<Vec<u8>, Error> {
@@ -294,6 +315,14 @@ impl Store for MemoryStore {
             let next = left.unwrap_or((history.segments.len() as u64 + 1, 0));
             Ok(Changes { changes, cursor: self.history_cursor(table, next)?, next, is_caught_up: left.is_none() })
         })?
+    }
+
+    async fn seek_history(&self, table: &Table, time_ms: u64) -> Result<Position, Error> {
+        self.with(table, |Stored { history, .. }| {
+            let mut changes = history.segments.iter().skip(history.dropped as usize).flatten();
+            let first = changes.find(|change| change.time_ms >= time_ms);
+            first.map_or((history.segments.len() as u64 + 1, 0), |change| change.position)
+        })
     }
 
     fn has_changed_a_table(&self) -> bool {

@@ -29,6 +29,8 @@ pub struct ClosedLog {
     pub restorable_ms: Option<(u64, u64)>,
     /// The number after the last segment.
     pub end: u64,
+    /// No later change has this time, or an earlier one.
+    pub time_ms: u64,
 }
 
 /// A page of a history.
@@ -134,6 +136,12 @@ pub trait Store {
     /// In the byte order of their names.
     fn tables(&self) -> Vec<Table>;
 
+    /// The deleted and truncated tables whose streams can still be read, under their former names.
+    fn deleted_tables(&self) -> Vec<Table>;
+
+    /// The time from which the shards of streams end; `None` while nodes of release 1.2 may serve them.
+    fn shards_from_ms(&self) -> Option<u64>;
+
     /// Fetches the changes of tables that this node has missed.
     async fn refresh_tables(&self) -> Result<(), Error>;
 
@@ -160,6 +168,9 @@ pub trait Store {
 
     /// An empty cursor reads the oldest changes. Fails with `TrimmedDataAccess` if changes after the cursor are gone.
     async fn read_history(&self, table: &Table, cursor: &[u8], limit: u32) -> Result<Changes, Error>;
+
+    /// The position of the first change at or after a time, or else the end of the history.
+    async fn seek_history(&self, table: &Table, time_ms: u64) -> Result<Position, Error>;
 
     /// Whether an earlier attempt of this call has changed a table, as far as this node knows.
     fn has_changed_a_table(&self) -> bool;

@@ -1,4 +1,4 @@
-//! How requests and replies name a stream, its shard, and a position in the shard.
+//! How requests and replies name a stream, and a position in one of its shards.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -41,29 +41,29 @@ pub fn parse_arn(arn: &str) -> Option<(&str, &str)> {
     Some((table_names::name_in_arn(table)?, label))
 }
 
-pub fn shard_id(table: &Table, stream: &TableStream) -> String {
-    format!("shardId-{:020}-{:08x}", stream.created_ms, table.id)
-}
-
-/// The sequence number of a position: `1`, the segment, the index, and the log, which is always 0.
+/// The sequence number of a position: the shard's number unless that is 0, `1`, the segment, the index, and the log, which is always 0.
 ///
 /// A record has the number of the position after it. So the number of a shard's start is that of no record, and a
 /// consumer that reads after it misses nothing.
-pub fn sequence_number((segment, index): Position) -> String {
-    format!("1{segment:015}{:07}00", index.min(INDEX_MAX))
+pub fn sequence_number(shard: u64, (segment, index): Position) -> String {
+    let number = format!("1{segment:015}{:07}00", index.min(INDEX_MAX));
+    if shard == 0 { number } else { format!("{shard}{number}") }
 }
 
-pub fn parse_sequence_number(text: &str) -> Option<Position> {
-    let digits = text.trim_start_matches('0').strip_prefix('1')?.strip_suffix("00")?;
-    if digits.len() != 22 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+pub fn parse_sequence_number(text: &str) -> Option<(u64, Position)> {
+    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    Some((digits[..15].parse().ok()?, digits[15..].parse().ok()?))
+    let (shard, number) = text.split_at_checked(text.len().checked_sub(25)?)?;
+    let digits = number.strip_prefix('1')?.strip_suffix("00")?;
+    let shard = if shard.is_empty() { 0 } else { shard.parse().ok()? };
+    Some((shard, (digits[..15].parse().ok()?, digits[15..].parse().ok()?)))
 }
 
 /// A position in a stream. It never expires, and needs no seal, since it shows nothing that the role `read` hides.
 pub struct ShardIterator<'a> {
     pub arn: &'a str,
+    pub shard: u64,
     pub cursor: Vec<u8>,
     /// Whether the page before this position was empty.
     pub is_idle: bool,
@@ -73,11 +73,13 @@ impl<'a> ShardIterator<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
         let (arn, rest) = text.split_once('|')?;
         let (is_idle, cursor) = rest.split_once('|')?;
+        let (cursor, shard) = cursor.split_once('|').unwrap_or((cursor, "0"));
         let cursor = hex::decode(cursor).ok().filter(|cursor| !cursor.is_empty())?;
-        Some(Self { arn, cursor, is_idle: is_idle == "1" })
+        Some(Self { arn, shard: shard.parse().ok()?, cursor, is_idle: is_idle == "1" })
     }
 
     pub fn encode(&self) -> String {
-        format!("{}|{}|{}", self.arn, u8::from(self.is_idle), hex::encode(&self.cursor))
+        let text = format!("{}|{}|{}", self.arn, u8::from(self.is_idle), hex::encode(&self.cursor));
+        if self.shard == 0 { text } else { format!("{text}|{}", self.shard) }
     }
 }

@@ -15,7 +15,7 @@ use crate::stream_names::{sequence_number, view_name};
 pub fn record_of(
     store: &impl Store,
     table: &Table,
-    stream: &TableStream,
+    (stream, shard): (&TableStream, u64),
     change: &KeyChange,
 ) -> Result<Option<Object>, Error> {
     let (old, new) = (image(change.old.as_ref())?, image(change.new.as_ref())?);
@@ -42,7 +42,7 @@ pub fn record_of(
     data.put_item("Keys", Some(&keys));
     data.put_item("NewImage", new);
     data.put_item("OldImage", old);
-    data.put("SequenceNumber", &sequence_number((segment, index.saturating_add(1))));
+    data.put("SequenceNumber", &sequence_number(shard, (segment, index.saturating_add(1))));
     data.put("SizeBytes", &[Some(&keys), old, new].into_iter().flatten().map(item_size).sum::<usize>());
     data.put("StreamViewType", &view_name(stream.view));
 

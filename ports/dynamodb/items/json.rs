@@ -253,6 +253,15 @@ impl<'a> Json<'a> {
         }
     }
 
+    pub fn float(self) -> Result<Option<f64>, Invalid> {
+        match self.node() {
+            Node::Null => Ok(None),
+            Node::Integer(integer) => Ok(Some(*integer as f64)),
+            Node::Decimal(decimal) => Ok(Some(*decimal)),
+            _ => Err(self.is_no("Double")),
+        }
+    }
+
     /// Also takes the strings that DynamoDB takes for a boolean.
     pub fn flag(self) -> Result<Option<bool>, Invalid> {
         match self.node() {
@@ -265,6 +274,22 @@ impl<'a> Json<'a> {
             },
             _ => Err(self.is_no("Boolean")),
         }
+    }
+
+    /// A name that an object in this value has twice.
+    pub fn repeated_member(self) -> Option<&'a str> {
+        let mut names = Vec::new();
+        for (position, node) in self.0.iter().enumerate() {
+            // Most objects have one member: a type tag.
+            let Node::Object(inside @ 3..) = node else { continue };
+            names.clear();
+            names.extend(Json(&self.0[position..=position + inside]).members().ok()?.map(|(name, _)| name));
+            names.sort_unstable();
+            if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+                return Some(pair[0]);
+            }
+        }
+        None
     }
 
     /// A hash that does not depend on the order of an object's members, or of the elements of a set.

@@ -45,7 +45,7 @@ pub use outcome::WriteOutcome;
 pub use outline::Outline;
 pub use parser::MAX_EXPRESSION_BYTES;
 pub use path::{Constants, Path};
-pub use plain::{decode_any_item, plain_json};
+pub use plain::{ItemNotation, decode_any_item, decode_with_notation, plain_json};
 pub use projection::{Projection, Selector};
 pub use scope::Scope;
 pub use stored_key::{item_key, item_partition, key_attributes, partition_bytes};

@@ -19,6 +19,10 @@ impl<'de, V: Deserialize<'de>> Deserialize<'de> for Members<V> {
     }
 }
 
+pub(crate) fn repeated(name: &str) -> String {
+    format!("the member {:?} is repeated: give it once", echo(name))
+}
+
 struct MembersVisitor<V>(PhantomData<V>);
 
 impl<'de, V: Deserialize<'de>> Visitor<'de> for MembersVisitor<V> {
@@ -33,12 +37,7 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for MembersVisitor<V> {
         while let Some((name, value)) = object.next_entry()? {
             match members.entry(name) {
                 Entry::Vacant(entry) => _ = entry.insert(value),
-                Entry::Occupied(entry) => {
-                    return Err(A::Error::custom(format!(
-                        "the member {:?} is repeated: give it once",
-                        echo(entry.key())
-                    )));
-                }
+                Entry::Occupied(entry) => return Err(A::Error::custom(repeated(entry.key()))),
             }
         }
         Ok(Members(members))

@@ -12,8 +12,9 @@ use cartwheel_wire::table::{KeySchema, KeyType, TableSchema};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::encoding::{check_name, decode_item, write_all, write_text};
+use crate::encoding::{Wording, check_name, read_item, write_all, write_text};
 use crate::invalid::Invalid;
+use crate::json::{Document, Json};
 use crate::key::is_key_attribute;
 use crate::number::Number;
 use crate::value::{Item, MAX_ITEM_BYTES, MAX_LEVELS, TYPE_NAMES, Value};
@@ -94,22 +95,33 @@ fn write_value(out: &mut Vec<u8>, value: &Value) {
 /// A key attribute is never a map, so it tells the two apart. An item without key attributes is DynamoDB's JSON if each
 /// of its attributes has one type tag.
 pub fn decode_any_item(json: &[u8], schema: &TableSchema) -> Result<Item, Invalid> {
+    Ok(decode_with_notation(json, schema)?.0)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ItemNotation {
+    Plain,
+    Typed,
+    /// A typed item as the only member `Item`.
+    Export,
+}
+
+/// Like [`decode_any_item`].
+pub fn decode_with_notation(json: &[u8], schema: &TableSchema) -> Result<(Item, ItemNotation), Invalid> {
     if json.len() > MAX_JSON_BYTES {
         return Err(too_large());
     }
-    let members = members_of(json)?;
-    if let (1, Some(item)) = (members.len(), members.get(ITEM))
-        && members_of(item.get().as_bytes()).is_ok_and(|members| members.values().any(|value| has_one_tag(value)))
+    // The numbers of a plain item may be beyond this parser, and only a plain item has numbers.
+    if let Ok(document) = Document::parse(json)
+        && let Some((typed, notation)) = typed_item(document.root(), schema)
     {
-        return decode_typed(item.get().as_bytes());
+        // DynamoDB keeps the last of a repeated member, which would drop a value of the file.
+        if let Some(name) = document.root().repeated_member() {
+            return Err(Invalid::malformed(crate::members::repeated(name)));
+        }
+        return Ok((read_item(typed, Wording::Current)?, notation));
     }
-    match schema.key.attributes().find_map(|attribute| members.get(&attribute.name)) {
-        Some(key) if has_one_tag(key) => return decode_typed(json),
-        // A mistake in one tagged value must not turn all attributes into maps.
-        None if members.values().all(|value| has_one_tag(value)) => return decode_typed(json),
-        _ => {}
-    }
-    let mut item = read_map(members, 1, &mut 0)?;
+    let mut item = read_map(members_of(json)?, 1, &mut 0)?;
     let keys = [&schema.key].into_iter().chain(schema.indexes.iter().map(|index| &index.key));
     for attribute in keys.flat_map(|key| key.attributes()) {
         if attribute.key_type == KeyType::Binary
@@ -120,37 +132,35 @@ pub fn decode_any_item(json: &[u8], schema: &TableSchema) -> Result<Item, Invali
             item.insert(attribute.name.clone(), Value::Binary(bytes));
         }
     }
-    Ok(item)
+    Ok((item, ItemNotation::Plain))
 }
 
-/// Like `decode_item`, which keeps the last of a repeated member, as DynamoDB does.
-fn decode_typed(json: &[u8]) -> Result<Item, Invalid> {
-    let item = decode_item(json)?;
-    // Each level of an item is a tag and its value.
-    check_no_repeated_member(parse(json)?, 2 * MAX_LEVELS + 1)?;
-    Ok(item)
-}
-
-/// `levels` limits the recursion.
-fn check_no_repeated_member(json: &RawValue, levels: usize) -> Result<(), Invalid> {
-    let text = json.get().as_bytes();
-    let inner: Vec<&RawValue> = match text.first() {
-        Some(b'{') if levels > 0 => members_of(text)?.into_values().collect(),
-        Some(b'[') if levels > 0 => parse(text)?,
-        _ => return Ok(()),
+/// The item of a document in DynamoDB's JSON; `None` if the document is plain.
+fn typed_item<'a>(root: Json<'a>, schema: &TableSchema) -> Option<(Json<'a>, ItemNotation)> {
+    let mut members = root.members().ok().filter(|_| !root.is_null())?;
+    let inner = root.get(ITEM);
+    if members.clone().all(|(name, _)| name == ITEM)
+        && inner.members().is_ok_and(|mut members| members.any(|(_, value)| has_one_tag(value)))
+    {
+        return Some((inner, ItemNotation::Export));
+    }
+    let is_typed = match schema.key.attributes().find(|attribute| root.has(&attribute.name)) {
+        Some(key) => has_one_tag(root.get(&key.name)),
+        // A mistake in one tagged value must not turn all attributes into maps.
+        None => members.all(|(_, value)| has_one_tag(value)),
     };
-    inner.into_iter().try_for_each(|json| check_no_repeated_member(json, levels - 1))
+    is_typed.then_some((root, ItemNotation::Typed))
 }
 
 fn members_of(json: &[u8]) -> Result<Members<'_>, Invalid> {
     Ok(parse::<crate::Members<&RawValue>>(json)?.0)
 }
 
-fn has_one_tag(value: &RawValue) -> bool {
-    let Ok(members) = members_of(value.get().as_bytes()) else {
+fn has_one_tag(value: Json) -> bool {
+    let Ok(mut members) = value.members() else {
         return false;
     };
-    members.len() == 1 && members.keys().all(|tag| TYPE_NAMES.contains(&tag.as_str()))
+    members.next().is_some_and(|(tag, _)| TYPE_NAMES.contains(&tag)) && members.next().is_none()
 }
 
 fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Invalid> {
@@ -243,6 +253,7 @@ mod tests {
     use cartwheel_wire::table::KeyAttribute;
 
     use super::*;
+    use crate::decode_item;
 
     fn key() -> KeySchema {
         KeySchema { partition: KeyAttribute { name: "id".to_owned(), key_type: KeyType::Binary }, sort: None }
@@ -260,6 +271,7 @@ mod tests {
             ttl_delay_ms: 0,
             stream: None,
             is_history_for_stream: false,
+            former_streams: Vec::new(),
         };
         decode_any_item(json.as_bytes(), &schema)
     }

@@ -129,6 +129,9 @@ impl Collector {
             return None;
         }
         self.closing.exchanged(&exchanged);
+        for load in ring.leases().loads.values() {
+            self.closing.keep_open(load.origin);
+        }
         let own_origins = exchanged.own_origins.clone();
         let oldest_open = exchanged.own.values().map(|clock| clock.oldest_open()).min().unwrap_or_default();
         let ended = self.rounds.exchanged(peer, began, exchanged);

@@ -84,6 +84,13 @@ impl OriginClosing {
         }
     }
 
+    /// Begins again for an origin that a bulk load uses. Once it is closed, the owners would discard the load's records.
+    pub fn keep_open(&mut self, origin: Origin) {
+        if !failpoints::is_planted(PlantedBug::CloseTheOriginOfALoad) {
+            self.passed.retain(|(_, closable), _| !closable.is_blocked_by(origin));
+        }
+    }
+
     /// Notes that records wait for these origins, whose closing begins with the next GC round of the slice.
     pub fn await_origins(&mut self, slice: SliceId, origins: &BTreeSet<Origin>) {
         let awaited = self.awaited.entry(slice).or_default();

@@ -8,7 +8,7 @@ use crate::message::client::{
     BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, ListItems, Locate,
     MemberChange, RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
-use crate::message::client::{Delete, ErrorKind, HistoryRead, Put};
+use crate::message::client::{Delete, ErrorKind, HistoryLease, HistoryRead, LoadChange, LoadWrite, Put};
 use crate::message::client::{MetadataExport, Query, Transact, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
@@ -37,6 +37,8 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         Query::KIND => decode(kind, body).map(|Query { bucket, .. }| bucket),
         Watch::KIND => decode(kind, body).map(|Watch { bucket, .. }| bucket),
         HistoryRead::KIND => decode(kind, body).map(|HistoryRead { bucket, .. }| bucket),
+        LoadChange::KIND => decode(kind, body).map(|LoadChange { name, .. }| name),
+        LoadWrite::KIND => decode(kind, body).map(|LoadWrite { name, .. }| name),
         _ => return Ok(None),
     };
     bucket.map(Some).map_err(RequestError::malformed)
@@ -65,15 +67,17 @@ pub struct Audited {
     pub arguments: String,
 }
 
-/// The audit log entry of a request; `None` for a transaction, and for any read but the export of the password hashes.
+/// The audit log entry of a request; `None` for a transaction, for the items of a load, and for any read but the export of the password hashes.
 pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
-    if kind == Transact::KIND {
+    if matches!(kind, Transact::KIND | LoadWrite::KIND) {
         return None;
     }
     let entry = kind.entry().filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
     let arguments = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
         BucketChange::KIND => shown::<BucketChange>(body),
+        HistoryLease::KIND => shown::<HistoryLease>(body),
+        LoadChange::KIND => shown::<LoadChange>(body),
         JobsChange::KIND => shown::<JobsChange>(body),
         LayoutCommit::KIND => shown::<LayoutCommit>(body),
         LayoutStage::KIND => shown::<LayoutStage>(body),

@@ -48,6 +48,11 @@ impl ClockSteps {
         self.0.iter().find(|(from, until)| *from < time_ms && time_ms < *until).map(|(_, until)| *until)
     }
 
+    /// Whether a stored range includes this one.
+    pub fn covers(&self, (from_ms, until_ms): (u64, u64)) -> bool {
+        self.0.iter().any(|(from, until)| *from <= from_ms && until_ms <= *until)
+    }
+
     pub fn add(&mut self, range: (u64, u64)) {
         let mut ranges = std::mem::take(&mut self.0);
         ranges.push(range);

@@ -66,6 +66,11 @@ impl Drainer {
         }
     }
 
+    /// Whether the history is announced, and has not begun.
+    pub fn is_beginning(&self) -> bool {
+        self.beginning == Beginning::Scanning
+    }
+
     /// Whether the next page may wait for a change, and so may come from a cache.
     pub fn may_wait(&self) -> bool {
         // A page that closes the floor must have every acknowledged write (rule 15).
@@ -108,7 +113,7 @@ impl Drainer {
             }
         }
         // An idle log renews its cursor well before the feed's retention ends.
-        let interval_ms = if page.is_caught_up { source.feed_retention_ms / 2 } else { PROGRESS_INTERVAL_MS };
+        let interval_ms = if page.is_caught_up { source.log_retention_ms() / 2 } else { PROGRESS_INTERVAL_MS };
         let (mut closed_ms, mut beginning) = (self.closed_ms, self.beginning);
         if page.is_caught_up || failpoints::is_planted(PlantedBug::CloseWithALaggingPage) {
             closed_ms = closed_ms.max(self.control.floor_ms);

@@ -6,6 +6,7 @@
 //!           ─► a page for a reader                                reader.rs
 //! ```
 
+mod clock_falls;
 mod clock_steps;
 mod drainer;
 mod reader;
@@ -13,6 +14,7 @@ mod segment;
 #[cfg(test)]
 mod tests;
 
+pub use clock_falls::ClockFalls;
 pub use clock_steps::{CLOCK_STEPS_KEY, ClockSteps, SteadyTime};
 pub use drainer::{Drainer, Lag};
 pub use reader::{HistoryCursor, Reader};

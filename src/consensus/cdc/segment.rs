@@ -82,6 +82,7 @@ impl Segment {
                     old_version: change.old_version,
                     new,
                     new_version,
+                    merged_from_ms: change.merged_from_ms,
                 });
             }
             all[start..].reverse();

@@ -54,6 +54,7 @@ impl Key {
             out_of_space: None,
             table: None,
             history: self.history,
+            history_use: Default::default(),
         };
         let mut record = Record::decode(&self.record).unwrap();
         let mut register = Register::of(&record).unwrap();

@@ -7,7 +7,7 @@ use super::dedup::{DedupEntries, DedupPolicy};
 use super::dedup_history::DedupHistories;
 use super::intent::{IntendedWrite, Intent};
 use super::operation::{Change, Guard, Operation};
-use super::outbox::KeyHistory;
+use super::outbox::{HistoryUse, KeyHistory};
 use super::outcome::{Outcome, Payload, Verdict};
 use super::port::Port;
 use crate::admission::usage::{Growth, OutOfSpace};
@@ -45,6 +45,7 @@ pub struct Proposal {
     pub table: Option<Port>,
     /// The [number](crate::bucket::Bucket::history_number) of the bucket's history, as the proposer knows it.
     pub history: u32,
+    pub history_use: HistoryUse,
 }
 
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
@@ -176,6 +177,21 @@ impl Register {
         }
         if let Some(history) = &mut self.history {
             history.note_batch(proposal.time);
+            // The proposer does not know what a later history is for.
+            history.usage = if history.number == proposal.history { proposal.history_use } else { HistoryUse::Lasting };
+        }
+    }
+
+    /// Logs the value of a record that joins a temporary history without a change. The write that has stored the value
+    /// may take effect only now (HISTORY.md, rule 29).
+    pub(crate) fn log_adopted_value(&mut self, ballot: Ballot, time: WallTime) {
+        if let Some(history) = &mut self.history
+            && history.is_new
+            && history.usage == HistoryUse::Temporary
+            && history.changes.is_empty()
+            && self.round.is_some()
+        {
+            history.append(ballot, time, ChangeCause::Write, (self.value.clone(), self.version));
         }
     }
 
@@ -382,6 +398,12 @@ pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
     Some(register.history.and_then(|history| history.feed_version()).unwrap_or(register.version))
 }
 
+/// The number of the history in a verified record; 0 if it has none.
+pub fn history_of(record: &Bytes) -> u32 {
+    let register = Record::decode_unchecked(record).ok().and_then(|record| Register::to_read(&record));
+    register.and_then(|register| register.history).map_or(0, |history| history.number)
+}
+
 /// Whether the state of a register has replies, and a dedup entry from before `time`.
 pub(crate) fn has_replies_before(state: &[u8], time: WallTime) -> bool {
     let entries = KeyHistory::split(state).1.get(size_of::<u64>()..).and_then(DedupEntries::parse);
@@ -465,6 +487,7 @@ mod tests {
             out_of_space: None,
             table: None,
             history: 0,
+            history_use: Default::default(),
         }
     }
 

@@ -37,6 +37,7 @@ mod transaction_steps;
 mod voters;
 
 pub use ballot::{Ballot, Round, Stage};
+pub use batch::history_of;
 pub use batch::{Proposal, Proposed};
 pub(crate) use batch::{Register, apply, version_of};
 pub(crate) use batch::{has_replies_before, without_history, without_replies};
@@ -48,6 +49,7 @@ pub use intent::UnresolvedWrite;
 pub use item_reply::{EntryChanges, ItemReply};
 pub use lease_clock::LeaseClock;
 pub use operation::{Change, Guard, Operation, TransactionChange, parse_integer};
+pub use outbox::HistoryUse;
 pub use outbox::{Outbox, OutboxChange};
 pub use outcome::{Applied, Outcome, Payload, Verdict};
 pub use outcome_cache::OutcomeCache;

@@ -30,6 +30,19 @@ pub struct OutboxChange {
     pub cause: ChangeCause,
     pub old: Option<Sibling>,
     pub old_version: u64,
+    /// See [`KeyChange::merged_from_ms`](crate::message::client::KeyChange::merged_from_ms).
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub merged_from_ms: Option<u64>,
+}
+
+/// What a bucket keeps its changes for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HistoryUse {
+    /// Readers need every change, so a write that can't be logged is refused.
+    #[default]
+    Lasting,
+    /// A backup or an export needs one instant, and no write is refused for that.
+    Temporary,
 }
 
 /// The outbox of a key with the key's value, as a drainer reads it and a segment stores it.
@@ -80,11 +93,14 @@ pub(super) struct KeyHistory {
     event: Ballot,
     pub(super) changes: Bytes,
     pub(super) due_ms: u64,
+    pub(super) usage: HistoryUse,
+    /// Whether the stored record lacks this history.
+    pub(super) is_new: bool,
 }
 
 impl KeyHistory {
     pub(super) fn new(number: u32) -> Self {
-        Self { number, ..Self::default() }
+        Self { number, is_new: true, ..Self::default() }
     }
 
     /// Splits the state of a register into its head, which is empty without a history, and the rest.
@@ -126,6 +142,9 @@ impl KeyHistory {
 
     /// Refuses a write, or the Prepare of one, that has no timestamp or no room (rules 6 and 9).
     pub(super) fn admit(&mut self, now: WallTime) -> Result<(), RequestError> {
+        if self.usage == HistoryUse::Temporary {
+            return Ok(());
+        }
         if now == WallTime::UNKNOWN {
             return Err(RequestError::TimeUnverified);
         }
@@ -147,13 +166,30 @@ impl KeyHistory {
         let may_fall = failpoints::is_planted(PlantedBug::LetATimestampFall);
         self.timestamp_ms = if may_fall { time.0 } else { self.timestamp_ms.max(time.0) };
         self.event = ballot;
-        let change = encode(&OutboxChange { timestamp_ms: self.timestamp_ms, cause, old: old.0, old_version: old.1 });
+        let (old, old_version) = old;
+        let mut change =
+            OutboxChange { timestamp_ms: self.timestamp_ms, cause, old, old_version, merged_from_ms: None };
+        if self.usage == HistoryUse::Temporary && self.changes.len() >= OUTBOX_LEN_MAX {
+            self.merge_into(&mut change);
+        }
+        let change = encode(&change);
         // Only the first change of a batch copies the outbox, which is a part of the stored record until then.
         let mut changes = BytesMut::from(std::mem::take(&mut self.changes));
         changes.put_u64(ballot.0);
         changes.put_u32(change.len() as u32);
         changes.put_slice(&change);
         self.changes = changes.freeze();
+    }
+
+    /// Empties the outbox, and makes the next change stand for all of its changes (rule 28).
+    fn merge_into(&mut self, next: &mut OutboxChange) {
+        if let Some((_, first)) = next_change(&mut &self.changes[..])
+            && let Ok(first) = decode_value::<OutboxChange>(first)
+        {
+            next.merged_from_ms = Some(first.merged_from_ms.unwrap_or(first.timestamp_ms));
+            (next.old, next.old_version) = (first.old, first.old_version);
+            self.changes = Bytes::new();
+        }
     }
 
     /// Removes the changes up to a ballot, and returns whether there were any (rule 4).

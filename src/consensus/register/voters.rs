@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use super::ballot::Stage;
 use crate::failpoints::{self, PlantedBug};
+use crate::key::PartitionId;
+use crate::keyspace::Keyspace;
+use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::ring::layout::{Layout, Phase, PreferenceList};
@@ -107,6 +110,19 @@ fn majority(owners: Places) -> u8 {
 }
 
 impl Ring {
+    /// Checks that these nodes include a quorum of every slice of a keyspace.
+    pub fn check_majorities(&self, keyspace: Keyspace, nodes: &BTreeSet<NodeId>) -> Result<(), RequestError> {
+        for partition in (0..=u16::MAX).take(self.layout().partitions()).map(PartitionId) {
+            let voters = Voters::of(self.layout(), SliceId { partition, keyspace });
+            let places = voters.places(|node| nodes.contains(&node));
+            if !voters.is_quorum(places) {
+                let (required, owners) = (voters.required, voters.all().len());
+                return Err(RequestError::OwnersDown { required, up: places.len(), owners });
+            }
+        }
+        Ok(())
+    }
+
     /// The slices that can hold registers, and in which a node is an acceptor.
     pub fn register_slices(&self, node: NodeId) -> Vec<SliceId> {
         let keyspaces: BTreeSet<_> =

@@ -332,6 +332,9 @@ impl<C> Proposer<'_, C> {
             let kind = if request.operation.is_write() { ErrorKind::OutcomeUnknown } else { ErrorKind::Retry };
             outcome = Err(RequestError::Other { kind, message });
         }
+        if self.machine.ring.is_sealed(bucket) && outcome.is_ok() && request.operation.is_write() {
+            outcome = Err(crate::ring::Ring::sealed_during_a_write(bucket));
+        }
         self.state().requests -= 1;
         self.machine.held -= request.message.len();
         let reply = [Effect::Reply(client, outcome)];

@@ -18,6 +18,7 @@
 //! - Each round measures TTLs by its own *lease clock*, which starts at the cluster time and never jumps.
 //! - A key's record keeps *dedup entries*, the ids and outcomes of its recent writes, so that no retry applies twice.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +31,7 @@ use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use super::table::retry_window_ms;
 use crate::admission::usage::OutOfSpace;
 use crate::consensus::messages::register::AcceptorRequest;
+use crate::consensus::register::HistoryUse;
 use crate::consensus::register::{DedupPolicy, LeaseClock, Outcome, Port, Proposal, Register, Round, Voters};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
@@ -215,6 +217,8 @@ impl<C> Proposer<'_, C> {
             time = clock.time(self.now);
             lease_start = clock.lease_start(self.now, batch.quorum_time, self.offset_max());
         }
+        // The target of a busy key passes from batch to batch, and may have an old policy.
+        let policy = Arc::clone(self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket));
         let mut proposal = Proposal {
             round: batch.round,
             operations: batch.requests.iter().map(|request| request.operation.clone()).collect(),
@@ -229,8 +233,8 @@ impl<C> Proposer<'_, C> {
             dedup: DedupPolicy::of_keys(self.machine.options.attempt_age_max.as_millis() as u64),
             out_of_space: self.out_of_space(&target, &voters),
             table: None,
-            // The target of a busy key passes from batch to batch, but each request has the policy of its arrival.
-            history: batch.requests.iter().map(|request| request.target.bucket.history_number).max().unwrap_or(0),
+            history: policy.history_number,
+            history_use: if policy.has_history() { HistoryUse::Lasting } else { HistoryUse::Temporary },
         };
         if target.bucket.holds_transactions() {
             let now = self.now;

@@ -359,7 +359,7 @@ impl Transaction {
             };
             results.push(*result);
             timestamps.extend(*timestamp_ms);
-            if timestamp_ms.is_some() || planned.bucket.has_history() {
+            if timestamp_ms.is_some() || planned.bucket.logs_changes() {
                 histories.insert(planned.bucket.id);
             }
             intents.push((planned.address(), *intent));

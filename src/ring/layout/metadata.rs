@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::leases::Leases;
 use super::shared_buckets::SharedBuckets;
 use crate::key::BucketId;
 use crate::limits::DELETED_BUCKETS_MAX;
@@ -55,6 +56,11 @@ pub struct Metadata {
     /// resume one at any time.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
     pub tables_scanned_by_key: BTreeSet<BucketId>,
+    #[serde(default, skip_serializing_if = "Leases::is_empty")] // Only in maps.
+    pub leases: Leases,
+    /// When version 4 was activated, in milliseconds since 1970. The first shard of an older stream counts from then.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub shards_from_ms: u64,
 }
 
 /// What the cursors of a change feed must match.
@@ -100,6 +106,8 @@ impl Default for Metadata {
             lost_slices: BTreeSet::new(),
             deleted_users: BTreeMap::new(),
             tables_scanned_by_key: BTreeSet::new(),
+            leases: Leases::default(),
+            shards_from_ms: 0,
         }
     }
 }

@@ -101,6 +101,11 @@ pub fn increment(record: &mut Record, increment: Increment, owner: &mut impl Own
     Ok(dot)
 }
 
+/// The value of the one version of a counter that a bulk load stores.
+pub fn loaded(total: i128, dot: Dot) -> Value {
+    live(&Shares { runs: [(dot, ShareProgress { last: dot.counter, total })].into(), ..Shares::default() })
+}
+
 /// Deletes exactly the increments that the context has observed. Returns the dot and the context of the delete.
 pub fn delete(record: &mut Record, context: &Context, owner: &mut impl Owner) -> Result<(Dot, Context), RequestError> {
     // The context of an increment has observed nothing.

@@ -111,6 +111,15 @@ pub fn fields(record: &Record, now: WallTime) -> Vec<Sibling> {
     fields
 }
 
+/// What precedes the contents of a field in its version. `name` has at most 255 bytes, and only a value has the `stamp`.
+pub fn stored_prefix(field_type: FieldType, name: &str, stamp: Stamp) -> Vec<u8> {
+    let mut prefix = Field { name: name.as_bytes(), field_type }.prefix();
+    if field_type == FieldType::Value {
+        prefix.put_u64(stamp.0);
+    }
+    prefix
+}
+
 /// The total of a counter by two records; `None` if it has no increments.
 pub fn total(name: &str, records: [&Record; 2], now: WallTime) -> Option<i128> {
     let field = Field { name: name.as_bytes(), field_type: FieldType::Counter };

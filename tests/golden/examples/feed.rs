@@ -95,7 +95,7 @@ fn histories() -> Vec<Example> {
     let value = |value: &'static str| Some(Sibling { value: value.into(), attributes: None, expires_ms: None });
     let change = |index, cause, (old, old_version), (new, new_version)| {
         let (position, time_ms, key) = ((3, index), 1_700_000_000_000, "order:7".into());
-        KeyChange { position, time_ms, key, cause, old, old_version, new, new_version }
+        KeyChange { position, time_ms, key, cause, old, old_version, new, new_version, merged_from_ms: None }
     };
     let changes = vec![
         change(0, ChangeCause::Write, (None, 0), (value("open"), 5)),

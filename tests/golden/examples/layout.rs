@@ -283,6 +283,8 @@ pub fn epoch() -> Epoch {
             lost_slices: Default::default(),
             deleted_users: Default::default(),
             tables_scanned_by_key: Default::default(),
+            leases: Default::default(),
+            shards_from_ms: 0,
             former_databases: [2].into(),
             erase_before_ms: None,
             feeds: vec![(

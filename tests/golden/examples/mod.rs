@@ -12,6 +12,7 @@ mod feed;
 mod hello;
 mod jobs;
 mod layout;
+mod load;
 mod membership;
 mod probe;
 mod query;
@@ -87,6 +88,7 @@ pub fn all() -> Vec<Example> {
     all.extend(jobs::examples());
     all.extend(users::examples());
     all.extend(slices::examples());
+    all.extend(load::examples());
     all.extend(query::examples());
     all.extend(transaction::examples());
     all.extend(table::examples());

@@ -143,6 +143,7 @@ pub fn schema() -> TableSchema {
         ttl_delay_ms: 0,
         stream: None,
         is_history_for_stream: false,
+        former_streams: Vec::new(),
         settings: "{}".to_owned(),
     }
 }

@@ -43,6 +43,8 @@ use cartwheel::message::client::{
 use cartwheel::message::client::{
     ClusterUpgrade, Event, EventKind, Expiry, MapUpdate, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
+use cartwheel::message::client::{HistoryLease, LeaseStep};
+use cartwheel::message::client::{LoadChange, LoadItem, LoadState, LoadStep, LoadValue, LoadWrite, LoadWritten};
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::ring::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
@@ -166,6 +168,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.extend(shapes![HistoryRead, HistoryPage, KeyChange, LaggingHistory, Deletion]);
+    shapes.extend(shapes![HistoryLease, LoadChange, LoadState, LoadWrite, LoadItem, LoadValue, LoadWritten]);
     shapes.extend(shapes![HistoryClose, HistoryClosed, ClosedHistory]);
     shapes.extend(shapes![AskExtension, Growth, Ping, Pong]);
     shapes.extend(shapes![Query, Queried, QueriedItem]);
@@ -247,6 +250,8 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Expiry,
         EventKind,
         ChangeCause,
+        LeaseStep,
+        LoadStep,
         Operation,
         ItemCondition,
         ItemAction,
@@ -337,7 +342,8 @@ fn written_type(example: &Example) -> String {
 pub fn written(of: &str) -> String {
     let of = of.replace(' ', "");
     match of.strip_prefix("Vec<") {
-        Some(items) => format!("array of {}", items.trim_end_matches('>')),
+        Some(items) => format!("array of {}", written(items.trim_end_matches('>'))),
+        None if of == "BucketId" => "u32".to_owned(),
         None if of == "String" => "str".to_owned(),
         None => of,
     }

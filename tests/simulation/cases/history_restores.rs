@@ -224,3 +224,21 @@ pub fn of_the_largest_values(seed: u64) -> Simulation {
         Ok(())
     })
 }
+
+/// All clocks are some minutes behind for a while, but not behind the last change of the history.
+pub fn after_clocks_behind(seed: u64) -> Simulation {
+    simulation(seed, "restores after all clocks were behind", async |operator| {
+        let before_ms = operator.write("key", "before").await?;
+        operator.cluster.sleep(secs(150)).await;
+        let quiet_ms = now_ms(&operator.client) - 30_000;
+        operator.set_clocks(MachineFault::JumpClock(-100_000)).await;
+        operator.write("key", "stamped too early").await?;
+        operator.set_clocks(MachineFault::SetClockRight).await;
+
+        let restored = operator.restored(quiet_ms, "key").await;
+        operator
+            .expect(matches!(restored, Err(BackupError::ClockStep { .. })), &format!("a restore gives {restored:?}"));
+        operator.expect(operator.restored(before_ms, "key").await? == Some(b"before".into()), "the restore is wrong");
+        Ok(())
+    })
+}

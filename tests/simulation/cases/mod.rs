@@ -10,6 +10,7 @@ pub mod credits;
 pub mod data_types;
 pub mod slice_clocks;
 
+pub mod copies;
 pub mod dead_clients;
 pub mod dead_ranges;
 pub mod decommission;

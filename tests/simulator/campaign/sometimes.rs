@@ -18,6 +18,11 @@ pub(super) const SELDOM: &[&str] = &[
 ];
 
 pub(super) const SOMETIMES: &[&str] = &[
+    "a backup of one instant without a history",
+    "an export of one instant without a history",
+    "command: a bulk load",
+    "a put that has failed a load",
+    "command: undo",
     "a connection that was broken",
     "a connection that broke as it was written to",
     "a connect that was refused since the node had ended",

@@ -97,8 +97,11 @@ pub fn simulation_of(seed: u64, features: &Features, nodes: Option<u64>) -> Simu
         let floods = OptionFuture::from(features.has(Feature::Floods).then(|| flood(cluster.named("greedy"), until)));
         let races =
             OptionFuture::from(features.has(Feature::Races).then(|| race(cluster.named("racer"), &features, until)));
-        let (operated, _) =
-            join(operate(cluster, features.clone(), typed, until), join(join(probes, floods), races)).await;
+        let has_copies = features.has(Feature::Instants) || features.has(Feature::Loads);
+        let copies =
+            OptionFuture::from(has_copies.then(|| crate::clients::copy(cluster.named("copier"), &features, until)));
+        let others = join(join(probes, floods), join(races, copies));
+        let (operated, _) = join(operate(cluster, features.clone(), typed, until), others).await;
         operated
     })
 }

@@ -48,6 +48,7 @@ impl Auditor {
     /// Heals every key by reading it, then looks at it through every node.
     pub async fn look(self) -> ClientResult {
         self.cluster.progress.settled().await;
+        super::copying::end_leases(&self.cluster).await;
         compare_copies(&self.cluster).await;
         audit_histories(&self.cluster).await;
         let nodes = self.cluster.serving();

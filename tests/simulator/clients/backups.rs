@@ -134,8 +134,16 @@ impl Operator<'_> {
     }
 
     async fn restore(&self, manifest: &Manifest, bucket: TypedBucket, dice: &mut Dice) {
-        let (client, options) =
-            (self.target.client, RestoreOptions { rate: None, resumes: false, is_partial: false, has_users: false });
+        let (client, options) = (
+            self.target.client,
+            RestoreOptions {
+                rate: None,
+                resumes: false,
+                is_partial: false,
+                has_users: false,
+                expired: Default::default(),
+            },
+        );
         // A name of its own keeps a late attempt to delete an earlier copy away from this one.
         let copy = format!("{COPY}-{}", manifest.id);
         if let Some(policy) = manifest.buckets.iter().find(|own| own.name == bucket.name())

@@ -59,7 +59,7 @@ pub(super) async fn restore(cluster: Cluster, until: Duration) {
         let (copy, since) = (format!("audited-copy-{number}"), cluster.now());
         let name = if let (Some(deleted), None) = (deleted, time_ms) { &deleted.name } else { AUDITED };
         // The cut goes by the timestamps too, so wrong clocks don't matter.
-        let options = HistoryOptions { time_ms, wrong_clocks: WrongClocks::Ignore, rate: None };
+        let options = HistoryOptions { time_ms, wrong_clocks: WrongClocks::Ignore, ..HistoryOptions::default() };
         let command = cartwheel_backup::restore_history(&target, &*machine, (name, &copy), options);
         let what =
             if time_ms.is_some() { "command: restore to a time" } else { "command: restore of a deleted bucket" };
@@ -307,7 +307,13 @@ async fn restore_backup(
     };
     let values = if dice.one_in(3) {
         let copy = format!("audited-copy-at-{}", cluster.now().as_micros());
-        let options = RestoreOptions { rate: None, resumes: false, is_partial: false, has_users: false };
+        let options = RestoreOptions {
+            rate: None,
+            resumes: false,
+            is_partial: false,
+            has_users: false,
+            expired: Default::default(),
+        };
         let command = cartwheel_backup::restore_bucket(target, repository, manifest, (AUDITED, &copy), &options);
         let is_restored = run(cluster, "command: restore of a backup to a time", command).await.is_some();
         let values = if is_restored { values(target.client, &copy).await.ok() } else { None };

@@ -1,10 +1,11 @@
-"""Backups and restores to random times keep the total of a bank, under transfers and kills; then all disks are lost.
+"""Backups, exports and restores to random times keep the total of a bank, under kills; then all disks are lost.
 
-The accounts are in two buckets with a history. A second bank without a history is the control: some of the same backups
-must tear its total. Each restore must also have the transfers of its time, so that stale data does not pass.
+The accounts are in two buckets with a history. A second bank, in one bucket without a history, is in the same backups
+and in the exports. Each copy must also have the transfers of its time, so that stale data does not pass.
 After the loss of all disks, the backup that `backup follow` has kept current may lack only the last 15 seconds.
 """
 
+import json
 import random
 import shutil
 import time
@@ -32,10 +33,9 @@ from validation.violations import ensure, expect, until
 PATIENCE = 120
 # On a busy machine, a history can take some seconds to catch up for a command.
 TIMEOUT = "--timeout=30s"
-BANK, CONTROL = ("checking", "savings"), ("control-checking", "control-savings")
+BANK, VAULT = ("checking", "savings"), ("vault",)
 ACCOUNTS = [f"account-{number}" for number in range(20)]
-BALANCE, AMOUNT_MAX = 250, 60
-TOTAL = BALANCE * len(ACCOUNTS) * len(BANK)
+TOTAL, AMOUNT_MAX = 10_000, 60
 # Each transfer also increments the key of its teller, in the first bucket.
 TELLERS = [f"teller-{number}" for number in range(3)]
 LOSS_SECONDS_MAX = 15
@@ -87,18 +87,19 @@ def open_bank(cluster: Nodes, buckets: Buckets, *flags: str) -> None:
     for bucket in buckets:
         cluster.run("bucket", "create", bucket, "--linearizable", *flags)
     with Client(cluster.endpoints()) as client:
-        actions = [item.put(BALANCE) for item in accounts(client, buckets)]
+        actions = [item.put(TOTAL // len(ACCOUNTS) // len(buckets)) for item in accounts(client, buckets)]
         actions += [item.put(0) for item in tellers(client, buckets)]
         until(partial(client.transact, actions, request_id=f"opening {buckets}"), PATIENCE)
 
 
 def transfer(endpoints: str, buckets: Buckets, pause_ms: int) -> list[list[Transfer]]:
-    """The transfers of each teller. A transfer goes from one bucket to the other, and may overdraw its account."""
+    """The transfers of each teller. A transfer goes from the first bucket to the last, and may overdraw its account."""
 
     def work(teller: int) -> list[Transfer]:
         client, transfers = Client(endpoints, timeout=5), []
         while not stop.wait(random.uniform(0, 2 * pause_ms / 1000)):
-            first, second = (client.bucket(bucket, JSON).item(random.choice(ACCOUNTS)) for bucket in buckets)
+            places = zip((buckets[0], buckets[-1]), random.sample(ACCOUNTS, 2), strict=True)
+            first, second = (client.bucket(bucket, JSON).item(account) for bucket, account in places)
             amount, sent = random.choice([-1, 1]) * random.randint(1, AMOUNT_MAX), time.time()
             try:
                 client.transact([first.add(-amount), second.add(amount), tellers(client, buckets)[teller].add()])
@@ -120,7 +121,7 @@ def check(restored: Restored, transfers: list[list[Transfer]]) -> None:
 
 
 def restore_beside(cluster: Cluster, buckets: Buckets, *words: object) -> list[int | None]:
-    """Restores one bucket after the other under new names, since an interrupted restore leaves its bucket behind."""
+    """Restores one bucket after the other under new names."""
 
     def restore(bucket: str) -> str:
         name = f"copy-{next(copies)}"
@@ -156,6 +157,16 @@ def back_up(cluster: Nodes, target: Path) -> tuple[str, float, float]:
     return until(attempt, PATIENCE)
 
 
+def export(cluster: Nodes) -> Restored:
+    def attempt() -> Restored:
+        began = time.time()
+        lines = map(json.loads, cluster.run("export", *VAULT, "-", TIMEOUT, limit=PATIENCE).splitlines())
+        values = {line["key"]: int(line["value"]) for line in lines}
+        return Restored("an export", [values.get(key) for key in ACCOUNTS + TELLERS], began, time.time())
+
+    return until(attempt, PATIENCE)
+
+
 def under_kills(cluster: Nodes, works: list[Callable[[], Any]], nemesis: Nemesis) -> list[Any]:
     """Runs the works side by side, and meanwhile crashes a node, or now and then two."""
     with beside(in_threads, lambda work: work(), works) as results:
@@ -165,19 +176,20 @@ def under_kills(cluster: Nodes, works: list[Callable[[], Any]], nemesis: Nemesis
     return results.get()
 
 
-def torture(cluster: Nodes, options: Namespace, opened: float) -> tuple[list[Any], list[Restored]]:
-    """Returns the backups, and the restores to random times, of which every fourth is from the followed backup."""
-    nemesis, backups, restores = Nemesis(cluster, (0.3, 1.5)), [], []
+def torture(cluster: Nodes, options: Namespace, opened: float) -> tuple[list[Any], list[Restored], list[Restored]]:
+    """Returns the backups, the exports, and the restores to random times; every fourth is from the followed backup."""
+    nemesis, backups, exports, restores = Nemesis(cluster, (0.3, 1.5)), [], [], []
     for number in range(max(options.backups, options.restores)):
         works = []
         if number < options.backups:
             works.append(lambda: backups.append(back_up(cluster, options.directory / "backups")))
+            works.append(lambda: exports.append(export(cluster)))
         if number < options.restores:
             source = options.directory / "followed" if (options.restores - number) % 4 == 1 else None
             works.append(lambda source=source: restores.append(restore_to_random_time(cluster, opened, source)))
         under_kills(cluster, works, nemesis)
     note(f"faults: {dict(Counter(nemesis.injected))}")
-    return backups, restores
+    return backups, exports, restores
 
 
 def lose_all_disks(cluster: Nodes, follower: Process) -> float:
@@ -193,22 +205,18 @@ def lose_all_disks(cluster: Nodes, follower: Process) -> float:
     return lost
 
 
-def check_backups(options: Namespace, backups: list[Any], transfers: list[list[Transfer]]) -> None:
+def check_backups(options: Namespace, backups: list[Any], transfers: dict[Buckets, list[list[Transfer]]]) -> None:
     """Restores each backup into a new node: the odd ones whole, and the even ones bucket by bucket."""
-    build, controls = Build("restored", options.program, ("ring.partitions=16",)), []
+    build = Build("restored", options.program, ("ring.partitions=16",))
     for number, (backup, began, ended) in enumerate(backups, 1):
         source = options.directory / "backups", "--backup", backup
         with running(build, options.directory, size=1) as cluster:
             if number % 2:
                 cluster.run("restore", *source, limit=PATIENCE)
-                bank, control = (read(cluster.endpoints(), buckets) for buckets in (BANK, CONTROL))
-            else:
-                bank, control = (restore_beside(cluster, buckets, *source) for buckets in (BANK, CONTROL))
-        check(Restored(f"the backup {backup}", bank, began, ended), transfers)
-        controls.append(total(control))
-    torn = [found for found in controls if found != TOTAL]
-    note(f"{len(backups)} backups are checked; without a history, {len(torn)} have torn the total of {TOTAL}: {torn}")
-    expect(torn, "no backup has torn the bank without a history, so the run proves too little")
+            for buckets, own in transfers.items():
+                values = read(cluster.endpoints(), buckets) if number % 2 else restore_beside(cluster, buckets, *source)
+                check(Restored(f"{buckets[0]} in the backup {backup}", values, began, ended), own)
+    note(f"{len(backups)} backups are checked, with and without a history")
 
 
 def check_loss(options: Namespace, lost: float, transfers: list[list[Transfer]]) -> None:
@@ -221,7 +229,7 @@ def check_loss(options: Namespace, lost: float, transfers: list[list[Transfer]])
 
 
 def arguments(add: Callable[..., object]) -> None:
-    add("--backups", type=positive, default=20, help="backups under kills, each of which is restored")
+    add("--backups", type=positive, default=20, help="exports and backups under kills; each backup is restored")
     add("--restores", type=positive, default=20, help="restores to random times under kills")
     add("--pause", type=positive, default=10, metavar="MS", help="mean pause of a teller; more for a slow program")
     add("--interval", default="10s", help="of `backup follow`; 1h is a planted bug, which must turn the check red")
@@ -232,25 +240,28 @@ def run(options: Namespace) -> None:
     followed = options.directory / "followed"
     with in_processes(2) as pool, founded(options, 3) as cluster:
         open_bank(cluster, BANK, "--history=1d")
-        open_bank(cluster, CONTROL)
+        open_bank(cluster, VAULT)
         opened = time.time()
-        loads = [pool.apply_async(transfer, [cluster.endpoints(), each, options.pause]) for each in (BANK, CONTROL)]
+        loads = [pool.apply_async(transfer, [cluster.endpoints(), each, options.pause]) for each in (BANK, VAULT)]
         with cluster.spawn(
             "follower", "backup", "follow", followed, f"--interval={options.interval}", TIMEOUT
         ) as follower:
             time.sleep(2 * SKEW_SECONDS)
             until(partial(followed_range, cluster, followed), PATIENCE)
-            backups, restores = torture(cluster, options, opened)
+            backups, exports, restores = torture(cluster, options, opened)
             lost = lose_all_disks(cluster, follower)
         stop.set()
-        transfers, _ = (load.get(PATIENCE) for load in loads)
+        transfers, of_vault = (load.get(PATIENCE) for load in loads)
     acknowledged = [each.acknowledged for own in transfers for each in own if each.acknowledged]
     note(f"{len(acknowledged)} transfers are acknowledged, and {sum(map(len, transfers)) - len(acknowledged)} unknown")
     expect(max(acknowledged, default=0) > lost - 2, "the transfers had stopped before the loss of the disks")
     for restored in restores:
         check(restored, transfers)
     note(f"{len(restores)} restores to random times are checked")
-    check_backups(options, backups, transfers)
+    for exported in exports:
+        check(exported, of_vault)
+    note(f"{len(exports)} exports are checked")
+    check_backups(options, backups, {BANK: transfers, VAULT: of_vault})
     # A new cluster would replace the logs of this one.
     cluster.directory.rename(options.directory / "original-nodes")
     check_loss(options, lost, transfers)

@@ -1,7 +1,7 @@
 """A bank whose total holds in every snapshot, under kills, pauses, partitions, wiped disks, wrong clocks and a join.
 
 All nodes crash during the last transfers, and must then resolve the intents although no client reads their keys.
-A backup of the idle cluster has no intent, and a new cluster that is restored from it has the same balances.
+A new cluster that is restored from a backup of the idle cluster has the same balances.
 """
 
 import random
@@ -10,7 +10,6 @@ from argparse import Namespace
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from cartwheel_client import JSON, BoundExceeded, Client, Error, Item, TransactionFailed, Unavailable
@@ -130,11 +129,6 @@ def check_outcomes(what: str, outcomes: Counter[str], success: str) -> None:
     expect(not any(name.startswith("unexpected") for name in outcomes), f"some {what} have had unexpected errors")
 
 
-def may_split_transactions(cluster: Nodes, location: Path) -> bool:
-    """Takes a backup, which gives this warning for any intent that it meets, and resolves none."""
-    return cluster.ask("backup", "create", location.resolve(), limit=PATIENCE).get("may_split_transactions", False)
-
-
 def counts(cluster: Nodes, name: str) -> list[int]:
     return [cluster.request(node, "Status").get("transactions", {}).get(name, 0) for node in cluster.running()]
 
@@ -150,11 +144,15 @@ def wait_for_rest(cluster: Nodes) -> None:
     until(attempt, PATIENCE)
 
 
-def check_no_intent(when: str, cluster: Nodes, location: Path) -> None:
+def check_no_intent(when: str, cluster: Nodes) -> None:
     """Must precede any read of the keys, since a read has the intent that it meets resolved."""
     for name in ("stuck", "steps_in_flight"):
         expect(not any(found := counts(cluster, name)), f"{when}, the nodes report transactions.{name} = {found}")
-    expect(not may_split_transactions(cluster, location), f"{when}, a backup reports an intent or a transaction")
+    before = counts(cluster, "steps")
+    with Client(cluster.running_endpoints()) as client:
+        for key in ACCOUNTS + TELLERS:
+            until(partial(client.bucket(BUCKET, JSON).get, key), PATIENCE)
+    expect(counts(cluster, "steps") == before, f"{when}, a get has met an intent")
 
 
 def check_bank(when: str, cluster: Nodes, tellers: list[Counter[str]]) -> list[int | None]:
@@ -188,8 +186,6 @@ def torture(cluster: Nodes, options: Namespace) -> list[Counter[str]]:
         audits = pool.apply_async(audit, [cluster.running_endpoints()])
         try:
             inject_around_join(cluster, options.seconds)
-            is_reported = may_split_transactions(cluster, options.directory / "backup-busy")
-            expect(is_reported, "a backup during the transfers does not report `may_split_transactions`")
         except Failure as failure:
             expect(False, str(failure))
         nodes = cluster.running()
@@ -218,12 +214,13 @@ def run(options: Namespace) -> None:
         tellers = torture(cluster, options)
         wait_for_rest(cluster)
         note(f"after the last crash, the nodes have resolved {counts(cluster, 'abandoned')} abandoned transactions")
-        check_no_intent("after the transfers", cluster, backup)
+        check_no_intent("after the transfers", cluster)
+        cluster.run("backup", "create", backup.resolve(), limit=PATIENCE)
         values = check_bank("after the transfers", cluster, tellers)
     # A new cluster would replace the logs and the stores of this one.
     cluster.directory.rename(options.directory / "original-nodes")
     with founded(options, 3) as cluster:
         cluster.run("restore", backup.resolve(), limit=PATIENCE)
-        check_no_intent("after the restore", cluster, options.directory / "backup-restored")
+        check_no_intent("after the restore", cluster)
         restored = check_bank("after the restore", cluster, tellers)
         expect(restored == values, f"the restored cluster has {restored} in place of {values}")

@@ -8,6 +8,7 @@ use super::{
     ListItems, Locate, MemberChange, MetadataExport, Put, PutBatch, Query, RecordMerge, RequestError, RestoreBegin,
     RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
+use super::{HistoryLease, LoadChange, LoadWrite};
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
 
@@ -29,6 +30,10 @@ impl RequestError {
             RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND | Erase::KIND | AcceptDataLoss::KIND => {
                 self.is_general_error_of(JobsChange::KIND)
             }
+            HistoryLease::KIND | LoadChange::KIND => {
+                self.can_end(BucketChange::KIND) || self.can_end(BucketCreate::KIND) || *self == Self::TimeUnverified
+            }
+            LoadWrite::KIND => self.is_general_error_of(SliceWrite::KIND) || matches!(self, Self::OwnersDown { .. }),
             KeyLogRead::KIND => self.is_general_error_of(SliceRead::KIND),
             BucketChange::KIND => matches!(self, Self::ConditionFailed { .. }) || self.is_general_error_of(kind),
             Watch::KIND => is_watch_error(self) || self.is_general_error_of(kind),

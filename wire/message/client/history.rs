@@ -49,6 +49,16 @@ pub struct KeyChange {
     pub new: Option<Sibling>,
     /// 0 without a new value.
     pub new_version: u64,
+    /// Only in a temporary history: the change stands for all changes of its key since this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub merged_from_ms: Option<u64>,
+}
+
+impl KeyChange {
+    /// Whether the key's value at this time is unknown, since the change stands for some before it and some after it.
+    pub fn hides(&self, time_ms: u64) -> bool {
+        self.merged_from_ms.is_some_and(|from_ms| from_ms <= time_ms && time_ms < self.time_ms)
+    }
 }
 
 /// What has changed a key.
@@ -72,11 +82,29 @@ impl std::fmt::Display for ChangeCause {
     }
 }
 
+/// Gives linearizable buckets a temporary history, for the time of a copy. Needs the role `read` on each bucket. The reply
+/// has the ids of the buckets that have got one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryLease {
+    /// A random number that names the lease.
+    pub lease: u64,
+    pub step: LeaseStep,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LeaseStep {
+    /// Buckets that have a history, or exceed the limit of temporary histories, are left out.
+    Begin(Vec<String>),
+    /// Keeps the histories for another two minutes.
+    Renew,
+    End,
+}
+
 /// Closes the present in some histories: afterwards they have every write that was acknowledged before this request, and
 /// get no further change at or before the reply's time. Needs the role `read` on each bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryClose {
-    /// At most [`HISTORIES_MAX`](crate::limits::HISTORIES_MAX) names.
+    /// At most one name for each history that a cluster can have.
     pub buckets: Vec<String>,
     /// Unless zero, the time up to which a backup has these histories, for the metric of its age. Needs the role `backup`.
     pub backed_up_ms: u64,

@@ -13,6 +13,7 @@ mod history;
 mod item_failure;
 mod jobs;
 mod list;
+mod load;
 mod query;
 mod repair;
 mod slow;
@@ -47,9 +48,11 @@ pub use extension::AskExtension;
 pub use history::{
     ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, LaggingHistory,
 };
+pub use history::{HistoryLease, LeaseStep};
 pub use item_failure::ItemFailure;
 pub use jobs::{Erase, Erasure, JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, ListItems, Listed, ListedItem, ListedItems, Scan, Scanned};
+pub use load::{LoadChange, LoadItem, LoadState, LoadStep, LoadValue, LoadWrite, LoadWritten};
 pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};

@@ -138,7 +138,7 @@ fn a_stream_has_only_the_changes_between_its_start_and_its_end() {
     let successor = switch(&table, Some(BOTH));
     put_each(&table, &[5]);
     assert_eq!(numbers(&all(&table, &successor)), [5]);
-    assert_refused(table.call("DescribeStream", json!({"StreamArn": arn})), "ResourceNotFoundException");
+    assert_eq!(numbers(&all(&table, &arn)), [2, 3]);
 }
 
 #[test]
@@ -223,4 +223,88 @@ fn a_page_ends_at_a_megabyte_and_the_next_one_goes_on_there() {
     let mut iterator = iterator(&table, &arn, "TRIM_HORIZON", &Value::Null).unwrap();
     let pages = [(); 4].map(|()| numbers(&next(&table, &mut iterator, 1000)));
     assert_eq!(pages, [vec![1, 2, 3], vec![4, 5, 6], vec![7], vec![]]);
+}
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// The records of a shard from an iterator with these members, and whether the shard has ended.
+fn read_shard(table: &Fixture, arn: &Value, shard: &Value, position: Value) -> (Vec<u8>, bool) {
+    let request = merged(json!({"StreamArn": arn, "ShardId": shard["ShardId"]}), position);
+    let mut iterator = table.call("GetShardIterator", request).unwrap()["ShardIterator"].take();
+    let mut all = Vec::new();
+    for _ in 0..5 {
+        if !iterator.is_null() {
+            all.extend(numbers(&next(table, &mut iterator, 2)));
+        }
+    }
+    (all, iterator.is_null())
+}
+
+fn put_at(table: &Fixture, hours: u64, numbers: &[u8]) {
+    table.0.now_ms.set(hours * HOUR_MS);
+    put_each(table, numbers);
+}
+
+#[test]
+fn a_shard_ends_after_four_hours_and_its_child_has_the_later_records() {
+    let table = Fixture::new();
+    let arn = switch(&table, Some(BOTH));
+    put_at(&table, 1, &[1, 2, 3]);
+    put_at(&table, 4, &[4]);
+    put_at(&table, 13, &[5]);
+    let shards = describe(&table, &arn)["Shards"].take();
+    let shards = shards.as_array().unwrap();
+    let horizon = || json!({"ShardIteratorType": "TRIM_HORIZON"});
+    let read = Vec::from_iter(shards.iter().map(|shard| read_shard(&table, &arn, shard, horizon())));
+    assert_eq!(read, [(vec![1, 2, 3], true), (vec![4], true), (vec![], true), (vec![5], false)]);
+    for pair in shards.windows(2) {
+        assert_eq!(pair[1]["ParentShardId"], pair[0]["ShardId"]);
+        let number = |shard: &Value, end| shard["SequenceNumberRange"][end].as_str().unwrap().parse::<u128>().unwrap();
+        assert!(number(&pair[0], "EndingSequenceNumber") < number(&pair[1], "StartingSequenceNumber"));
+    }
+    for (end, expected) in [("StartingSequenceNumber", vec![4]), ("EndingSequenceNumber", vec![])] {
+        let number = &shards[1]["SequenceNumberRange"][end];
+        let after = json!({"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": number});
+        assert_eq!(read_shard(&table, &arn, &shards[1], after), (expected, true));
+    }
+    let filter = json!({"StreamArn": arn, "ShardFilter": {"Type": "CHILD_SHARDS", "ShardId": shards[1]["ShardId"]}});
+    assert_eq!(table.call("DescribeStream", filter).unwrap()["StreamDescription"]["Shards"], json!([shards[2]]));
+    let page = table.call("DescribeStream", json!({"StreamArn": arn, "Limit": 2})).unwrap();
+    assert_eq!(page["StreamDescription"]["LastEvaluatedShardId"], shards[1]["ShardId"]);
+
+    // After a quiet day the old shards are gone, and a consumer finds an open one.
+    put_at(&table, 60, &[6]);
+    let later = describe(&table, &arn)["Shards"].take();
+    assert!(later[0]["ShardId"].as_str() > shards[3]["ShardId"].as_str());
+    assert_eq!(read_shard(&table, &arn, later.as_array().unwrap().last().unwrap(), horizon()), (vec![6], false));
+}
+
+#[test]
+fn an_iterator_begins_at_a_timestamp() {
+    let table = Fixture::new();
+    let arn = switch(&table, Some(BOTH));
+    put_at(&table, 1, &[1]);
+    put_at(&table, 2, &[2]);
+    let shard = &describe(&table, &arn)["Shards"][0];
+    for (seconds, expected) in [(json!(3600), vec![1, 2]), (json!(3600.001), vec![2]), (json!(9000), vec![])] {
+        let position = json!({"ShardIteratorType": "AT_TIMESTAMP", "Timestamp": seconds});
+        assert_eq!(read_shard(&table, &arn, shard, position).0, expected);
+    }
+    assert_refused(iterator(&table, &arn, "AT_TIMESTAMP", &Value::Null), "Timestamp must be specified");
+}
+
+#[test]
+fn a_replaced_stream_stays_readable_for_a_day() {
+    let table = Fixture::new();
+    let first = switch(&table, Some(BOTH));
+    put_at(&table, 1, &[1]);
+    switch(&table, None);
+    let second = switch(&table, Some(BOTH));
+    put_at(&table, 2, &[2]);
+    assert_eq!([numbers(&all(&table, &first)), numbers(&all(&table, &second))], [[1], [2]]);
+    let listed = || table.call("ListStreams", json!({})).unwrap()["Streams"].as_array().unwrap().len();
+    assert_eq!(listed(), 2);
+    table.0.now_ms.set(26 * HOUR_MS);
+    assert_eq!(listed(), 1);
+    assert_refused(table.call("DescribeStream", json!({"StreamArn": first})), "ResourceNotFoundException");
 }

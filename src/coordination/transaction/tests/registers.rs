@@ -139,6 +139,7 @@ impl Registers {
             out_of_space: None,
             table: None,
             history: 0,
+            history_use: Default::default(),
         }
     }
 }
