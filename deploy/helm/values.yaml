@@ -89,7 +89,9 @@ backup:
   envSecret: ""
   # For a directory: an existing PersistentVolumeClaim, which is mounted at /backups.
   claim: ""
+  # The newest `keep` backups stay, and so does each backup that a restore to a time within `keepFor` needs.
   keep: 7
+  keepFor: 6d
   # A pod that runs `backup follow`: between the backups, it copies the changes of the buckets with a history.
   # That pod and the CronJob share the other values of `backup`, so a claim needs the access mode ReadWriteMany.
   follow:

@@ -62,7 +62,7 @@ spec:
               {{- include "cartwheel.backupContainer" . | nindent 14 }}
           containers:
             - name: prune
-              args: [backup, prune, {{ quote $backup.target }}, --keep, {{ quote $backup.keep }}]
+              args: [backup, prune, {{ quote $backup.target }}, --keep, {{ quote $backup.keep }}, --keep-for, {{ default "6d" $backup.keepFor | quote }}]
               {{- include "cartwheel.backupContainer" . | nindent 14 }}
           {{- include "cartwheel.backupPod" . | nindent 10 }}
 {{- if $backup.follow.enabled }}
