@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from cartwheel_client.testing import LocalCluster
 
 from wire import eventually, port_of
@@ -42,7 +43,8 @@ def test_a_new_cluster_with_an_old_configuration_and_a_restore_have_the_bucket(t
         node.create_bucket("redis", "--linearizable", "--redis-database=0")
         node.run("put", "redis", "a", "1")
         assert keyspaces_with_records(node) == [3]
-        node.run("backup", "create", str(tmp_path / "backup"))
+        with pytest.raises(RuntimeError, match=r"(?s)exited with 3.*is stored, but not of one instant"):
+            node.run("backup", "create", str(tmp_path / "backup"))
     with LocalCluster(tmp_path / "copy", nodes=1, settings=SETTINGS) as copy:
         copy.create_bucket("unused", "--linearizable")
         copy.run("restore", str(tmp_path / "backup"))
