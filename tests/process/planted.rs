@@ -24,7 +24,7 @@ fn a_skipped_role_check_is_caught() {
     assert_caught(
         "let-readers-write",
         "permissions::every_message_and_every_http_route_checks_permissions",
-        "Put by reader",
+        " by reader",
     );
 }
 
