@@ -32,6 +32,7 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("LoadStep::Unseal", "nodes send it for a commit that has not ended"),
     ("LoadStep::Renew", "it takes a load of ten seconds: cases/copies.rs"),
     ("LeaseStep::Renew", "it takes a copy of thirty seconds: cases/copies.rs"),
+    ("BucketCreate.bucket.keyspace", "only a restore names a keyspace, and it sends `LoadChange`"),
     ("LoadWrite.items.is_continued", "it takes siblings of over 8 MiB: tests/process/backup.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
     ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),

@@ -120,6 +120,8 @@ pub enum Feature {
     Instants,
     /// With `NewestVersion`: bulk loads beside a client's put, and the undo of a deploy.
     Loads,
+    /// With `NewestVersion` and `AllClocksJump`: restores to times that an operator has read from a right clock.
+    TrueTimes,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -187,6 +189,7 @@ impl Feature {
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
         drawn
             .chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes, KeyLogs, DeadRanges, Races, Instants, Loads])
+            .chain([TrueTimes])
             .chain(ALONE)
             .chain(faults.map(Fault))
     }
@@ -244,6 +247,7 @@ impl Features {
             (Races, 40),
             (Instants, 35),
             (Loads, 35),
+            (TrueTimes, 100),
         ] {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
@@ -289,14 +293,17 @@ impl Features {
         self.has(Expiry) || self.has(Registers) && has_new_buckets
     }
 
-    /// A single node has no peer that would repair its records, outvote its clock, or refuse its duplicate.
-    pub(crate) fn spare_a_single_node(&mut self) {
+    /// No peer outvotes the clocks if all jump, and none repairs the records of a single node, or refuses its duplicate.
+    pub(crate) fn spare_what_no_peer_corrects(&mut self) {
         use FaultKind::*;
+        // Once a tombstone with a stamp from the future is purged, the stamps of its key fall, which the checker forbids.
+        let needs_right_time = self.needs_right_time() || self.has(TombstoneGc) && self.has(Values);
+        if needs_right_time {
+            self.0.remove(&Fault(AllClocksJump));
+        }
         if !self.has(SingleNode) {
             return;
         }
-        // Once a tombstone with a stamp from the future is purged, the stamps of its key fall, which the checker forbids.
-        let needs_right_time = self.needs_right_time() || self.has(TombstoneGc) && self.has(Values);
         self.0.retain(|feature| match feature {
             Fault(ClockJump | ClockDrift | LongClockError | PausedVm) => !needs_right_time,
             Fault(FailWrite | FailSync) => true,
@@ -329,7 +336,7 @@ impl Features {
     /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
         self.prepare_snapshots();
-        self.spare_a_single_node();
+        self.spare_what_no_peer_corrects();
         if !self.has(NewestVersion) {
             self.0.remove(&Maps);
             self.0.remove(&History);
@@ -337,7 +344,7 @@ impl Features {
         // These lose the disks of a majority, or run a node twice. One repair mechanism alone does not heal the buckets.
         let excluding = [SingleNode, OldSnapshot, Fault(FaultKind::RollBackAll), Fault(FaultKind::StartDuplicate)];
         if !self.has(NewestVersion) || excluding.into_iter().chain(ALONE).any(|feature| self.has(feature)) {
-            self.0.retain(|feature| !matches!(feature, Races | Instants | Loads));
+            self.0.retain(|feature| !matches!(feature, Races | Instants | Loads | TrueTimes));
         }
         if self.need_buckets() {
             self.0.insert(Values);
@@ -349,6 +356,7 @@ impl Features {
             (Conditions, Files),
             (Redis, Registers),
             (Idle, Feeds),
+            (TrueTimes, Fault(FaultKind::AllClocksJump)),
             (Cancel, LayoutChanges),
             (Replication, LayoutChanges),
             (Zones, LayoutChanges),

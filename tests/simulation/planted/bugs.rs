@@ -176,6 +176,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepAClosedTimestamp, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::CloseBelowTheNewestChange, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::OverlookAClockStep, In(cases::history_restores::after_clocks_ahead)),
+    (PlantedBug::OverlookAClockStep, Only(&[TrueTimes, NewestVersion, Fault(AllClocksJump)])),
     (PlantedBug::BeginWithoutDueKeys, In(cases::copies::of_one_instant)),
     (PlantedBug::CommitWithoutASeal, In(cases::copies::loads_beside_puts)),
     (PlantedBug::CloseTheOriginOfALoad, In(cases::copies::loads_beside_tombstone_gc)),

@@ -7,6 +7,8 @@ pub(super) const RUNS_FOR_SOMETIMES: u64 = 80;
 pub(super) const SELDOM: &[&str] = &[
     "command: restore of a backup to a time",
     "the records of a DynamoDB stream",
+    "a restore to a true time",
+    "a restore that was refused for wrong clocks",
     "a store with a closed generation",
     "a store whose peers knew that it was rolled back",
     "an old snapshot that was restored",

@@ -57,7 +57,7 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
 pub fn simulation_of(seed: u64, features: &Features, nodes: Option<u64>) -> Simulation {
     let features = &mut features.clone();
     features.prepare_snapshots();
-    features.spare_a_single_node();
+    features.spare_what_no_peer_corrects();
     features.need_buckets();
     features.need_keys();
     let longer = long_run(features).unwrap_or_default();
@@ -97,7 +97,7 @@ pub fn simulation_of(seed: u64, features: &Features, nodes: Option<u64>) -> Simu
         let floods = OptionFuture::from(features.has(Feature::Floods).then(|| flood(cluster.named("greedy"), until)));
         let races =
             OptionFuture::from(features.has(Feature::Races).then(|| race(cluster.named("racer"), &features, until)));
-        let has_copies = features.has(Feature::Instants) || features.has(Feature::Loads);
+        let has_copies = [Feature::Instants, Feature::Loads, Feature::TrueTimes].iter().any(|own| features.has(*own));
         let copies =
             OptionFuture::from(has_copies.then(|| crate::clients::copy(cluster.named("copier"), &features, until)));
         let others = join(join(probes, floods), join(races, copies));
@@ -208,7 +208,9 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
             mix = mix.weight(*kind, Dice::new(seed, &format!("rate of {kind:?}")).between(1, 9));
         }
     }
-    if features.needs_right_time() { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
+    // A majority that is off by a few seconds can't be told from right clocks.
+    let has_one_wrong_clock = features.needs_right_time() || features.has(Feature::TrueTimes);
+    if has_one_wrong_clock { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
 }
 
 /// When the clients work: during the faults, and again once tombstones are purged.

@@ -43,7 +43,8 @@ type Shared = Rc<RefCell<BucketCopy>>;
 /// Writes to [`WATCHED`] and follows all buckets, until the other clients are done. The copies outlive a crash.
 pub async fn keep_copies(cluster: Cluster, features: Features, TypedLoad(load): TypedLoad) -> ClientResult {
     if cluster.history.borrow().copies.is_empty() {
-        let has_wrong_clocks = [FaultKind::ClockJump, FaultKind::LongClockError].map(Feature::Fault);
+        let has_wrong_clocks =
+            [FaultKind::ClockJump, FaultKind::LongClockError, FaultKind::AllClocksJump].map(Feature::Fault);
         let has_wrong_clocks = has_wrong_clocks.into_iter().any(|fault| features.has(fault));
         let watched = [("", 1), ("b", 1), ("", 2), ("a0", 1), (FROM_NOW_PREFIX, 1)]
             .map(|(prefix, shares)| (WATCHED, prefix, shares));

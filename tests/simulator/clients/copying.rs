@@ -1,15 +1,16 @@
-//! The operators of the random mix who copy data: at one instant, by bulk loads, and by an undo.
+//! The operators of the random mix who copy data: at one instant, by bulk loads, by an undo, and to a time.
 
 use std::time::Duration;
 
 use cartwheel::message::client::{HistoryLease, LeaseStep};
 use cartwheel::message::hello::VERSION_OF_2_0;
-use futures::future::{OptionFuture, join, join3};
+use futures::future::{OptionFuture, join, join4};
 
 use super::cluster::Cluster;
 use super::histories::connect;
 use super::instants::{back_up_vault, create_vault, export_vault, transfer, vault_repository};
 use super::loads::{Loading, undo_a_deploy};
+use super::true_times::restore_to_true_times;
 use crate::feature::{Feature, Features};
 use crate::time::{millis, secs};
 
@@ -27,7 +28,9 @@ pub async fn copy(cluster: Cluster, features: &Features, until: Duration) {
     let loads = features.has(Feature::Loads).then(|| load(named("of loads"), !features.destroys_records(), until));
     let undoes = features.has(Feature::Loads) && !features.destroys_records();
     let undos = undoes.then(|| undo(named("of deploys"), until));
-    join3(OptionFuture::from(instants), OptionFuture::from(loads), OptionFuture::from(undos)).await;
+    let has_true_times = features.has(Feature::TrueTimes) && !features.destroys_records();
+    let restores = OptionFuture::from(has_true_times.then(|| restore_to_true_times(named("of true times"), until)));
+    join4(OptionFuture::from(instants), OptionFuture::from(loads), OptionFuture::from(undos), restores).await;
 }
 
 async fn transfer_until(cluster: Cluster, until: Duration) {

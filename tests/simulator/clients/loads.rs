@@ -17,6 +17,9 @@ use crate::time::{millis, secs};
 /// The keys of a load, most of which it writes or deletes several times.
 const KEYS: u64 = 12;
 
+/// The values from this number on have metadata, and are so large that a load takes several batches.
+const LARGE: u64 = 1_000;
+
 /// One load.
 pub struct Loading<'a> {
     /// The cluster that gets the bucket.
@@ -41,7 +44,10 @@ impl Loading<'_> {
         if is_import && self.loader.create_bucket(policy.clone()).await.is_err() {
             return false;
         }
-        let items = Vec::from_iter((0..3 * KEYS).map(|number| (dice.below(KEYS), (!dice.one_in(4)).then_some(number))));
+        let first = if dice.one_in(8) { LARGE } else { 0 };
+        let items = Vec::from_iter(
+            (first..first + 3 * KEYS).map(|number| (dice.below(KEYS), (!dice.one_in(4)).then_some(number))),
+        );
         let restored = (!is_import).then_some(policy);
         let filled = self.fill(&name, restored, &items);
         let mut is_committed = false;
@@ -116,7 +122,12 @@ impl Loading<'_> {
 }
 
 fn value_of(number: u64) -> ItemValue {
-    ItemValue { bytes: number.to_string().into(), attributes: Attributes::default(), expires_ms: None }
+    let (mut bytes, mut attributes) = (number.to_string().into_bytes(), Attributes::default());
+    if number >= LARGE {
+        bytes.resize(32 * 1024, b' ');
+        attributes.metadata.push(("number".to_owned(), number.to_string()));
+    }
+    ItemValue { bytes: bytes.into(), attributes, expires_ms: None }
 }
 
 /// Damages two keys, of which a client then repairs one, and undoes the damage.

@@ -33,6 +33,7 @@ mod redis_transactions;
 mod registers;
 mod tail_latency;
 mod transactions;
+mod true_times;
 mod typed_client;
 mod typed_worker;
 mod verdicts;

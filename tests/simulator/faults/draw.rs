@@ -84,6 +84,7 @@ impl Drawing<'_> {
             FaultKind::DistantZones => self.distant_zones(at),
             FaultKind::ZoneOutage => self.zone_outage(at),
             FaultKind::ClockSkew => self.skew_clock(at),
+            FaultKind::AllClocksJump => self.jump_all_clocks(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Takeover => {
                 let length = Duration::from_millis(self.dice.between(5_000, 8_000));
@@ -327,6 +328,20 @@ impl Drawing<'_> {
         let skew = MachineFault::SkewClock(*self.dice.pick(&SKEWS_MS));
         let end = self.mix.ends().saturating_sub(self.length()).max(at);
         vec![(at, Fault::Machine(node, skew)), (end, Fault::Machine(node, MachineFault::SetClockRight))]
+    }
+
+    /// The jump comes late enough for some histories to have begun. The machines follow their time server one by one.
+    fn jump_all_clocks(&mut self, at: Duration) -> Vec<Planned> {
+        let jump = MachineFault::JumpClock(if self.dice.one_in(3) { -3_600_000 } else { 3_600_000 });
+        let begin = at + self.mix.ends() / 4;
+        let end = self.mix.ends().min(begin + Duration::from_millis(self.dice.between(2_000, 14_000)));
+        let mut faults = Vec::new();
+        for node in 1..=self.nodes {
+            let delay = Duration::from_millis(self.dice.below(300));
+            faults.push((begin + delay, Fault::Machine(node, jump)));
+            faults.push((end + delay, Fault::Machine(node, MachineFault::SetClockRight)));
+        }
+        faults
     }
 
     fn crash(&mut self, nodes: Vec<u64>, at: Duration) -> Vec<Planned> {

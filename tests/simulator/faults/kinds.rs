@@ -90,6 +90,8 @@ pub enum FaultKind {
     ZoneOutage,
     /// The syncs of two or more disks hang or are slow, one disk after the other, and recover together.
     SickDisks,
+    /// Once in a run, all wall clocks are an hour ahead or behind for some seconds, as with a wrong time server.
+    AllClocksJump,
     /// A [`Fault::Takeover`](super::Fault::Takeover) of 5 to 8 seconds. The random mix has no extension, and never draws it.
     Takeover,
 }
@@ -108,6 +110,7 @@ impl FaultKind {
         (Self::DistantZones, 50),
         (Self::ZoneOutage, 70),
         (Self::SickDisks, 25),
+        (Self::AllClocksJump, 60),
     ];
 
     /// The kinds that a seed draws together.
@@ -165,6 +168,7 @@ impl FaultKind {
                 | Self::Stranger
                 | Self::PausedVm
                 | Self::DistantZones
+                | Self::AllClocksJump
         )
     }
 }

@@ -93,6 +93,11 @@ impl<'a> Sdk<'a> {
         Self { cluster, dice, attempts_max: 6, attempt_timeout: secs(8), loses_replies: false, first_retry_after: None }
     }
 
+    /// A client that waits a minute for each reply, as the SDK for Python does.
+    pub fn with_long_timeout(cluster: &'a Cluster) -> Self {
+        Self { attempt_timeout: secs(60), ..Self::new(cluster) }
+    }
+
     /// A client that loses some replies, and whose retries may overtake their first attempts.
     pub(super) fn unreliable(cluster: &'a Cluster, retry_policy: RetryPolicy) -> Self {
         let mut sdk = Self { loses_replies: true, ..Self::new(cluster) };

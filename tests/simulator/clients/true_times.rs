@@ -1,0 +1,95 @@
+//! Restores to times that an operator has read from a right clock, after all clocks of the cluster were wrong. Each must
+//! give the state of that time, or refuse (HISTORY.md, rule 23).
+
+use std::time::Duration;
+
+use cartwheel_backup::{BackupError, HistoryOptions, Target};
+use cartwheel_client::{BucketPolicy, Client, ConflictRule};
+use futures::future::try_join_all;
+
+use super::backups::{Machine, run};
+use super::cluster::Cluster;
+use super::histories::connect;
+use crate::history::START;
+use crate::time::{millis, secs};
+
+const BUCKET: &str = "timed";
+
+/// The error of a timestamp that a history takes for the skew of the clocks, and a little more.
+const TOLERANCE: Duration = millis(2_500);
+
+/// A put of the key that is its number among the puts.
+struct Put {
+    asked: Duration,
+    acknowledged: Option<Duration>,
+    /// Only nodes that stay up notice clocks that fall behind, which `cases/history_restores.rs` checks.
+    may_be_stamped_early: bool,
+}
+
+pub(super) async fn restore_to_true_times(cluster: Cluster, until: Duration) {
+    let (puts, mut dice) = (write(&cluster, until + secs(4)).await, cluster.dice());
+    for quarter in 0..4 {
+        let time = cluster.now().min(until + secs(4)) * (25 * quarter + dice.below(25) as u32 + 1) / 100;
+        let Some(client) = connect(&cluster, &mut dice).await else { continue };
+        let copy = format!("{BUCKET}-copy-{quarter}");
+        let restore = restored_keys(&cluster, &client, (&copy, time), puts.len());
+        match run(&cluster, "command: restore to a true time", restore).await {
+            Some(Some(has_keys)) => check(&cluster, time, &puts, &has_keys),
+            Some(None) => cluster.happened("a restore that was refused for wrong clocks"),
+            None => {}
+        }
+        let _ = client.delete_bucket(&copy).await;
+    }
+}
+
+async fn write(cluster: &Cluster, until: Duration) -> Vec<Put> {
+    let (name, conflict) = (BUCKET.to_owned(), ConflictRule::Linearizable);
+    let policy = BucketPolicy { name, conflict, history_ms: 3_600_000, ..BucketPolicy::default_bucket(3) };
+    let policy = BucketPolicy { feed_retention_ms: 60_000, ..policy }.with_first_history();
+    let (mut puts, mut dice) = (Vec::new(), cluster.dice());
+    while cluster.now() < until {
+        if let Some(client) = connect(cluster, &mut dice).await
+            && client.create_bucket(policy.clone()).await.is_ok()
+        {
+            let asked = cluster.now();
+            let outcome = client.bucket(BUCKET).put(puts.len().to_string(), "value").await;
+            // A node goes by its last verified time until it has measured the clocks again.
+            let history = cluster.history.borrow();
+            let may_be_stamped_early = history.wrong_clocks.iter().any(|clock| !clock.is_ahead);
+            puts.push(Put { asked, acknowledged: outcome.is_ok().then(|| cluster.now()), may_be_stamped_early });
+        }
+        cluster.sleep(millis(dice.between(200, 1_000))).await;
+    }
+    puts
+}
+
+/// Whether the restore has each key; `None` if it has refused the time for wrong clocks.
+async fn restored_keys(
+    cluster: &Cluster,
+    client: &Client,
+    (copy, time): (&str, Duration),
+    keys: usize,
+) -> Result<Option<Vec<bool>>, BackupError> {
+    let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
+    let options = HistoryOptions { time_ms: Some((START + time).as_millis() as u64), ..HistoryOptions::default() };
+    match cartwheel_backup::restore_history(&target, &*Machine::new(cluster), (BUCKET, copy), options).await {
+        Err(BackupError::ClockStep { .. }) => return Ok(None),
+        restored => restored?,
+    };
+    let bucket = &client.bucket(copy);
+    let objects = try_join_all((0..keys).map(async |key| bucket.get(key.to_string()).await)).await?;
+    Ok(Some(objects.iter().map(|object| !object.values.is_empty()).collect()))
+}
+
+fn check(cluster: &Cluster, time: Duration, puts: &[Put], has_keys: &[bool]) {
+    cluster.happened("a restore to a true time");
+    for (key, (put, has_key)) in puts.iter().zip(has_keys).enumerate() {
+        let is_earlier = put.acknowledged.is_some_and(|acknowledged| acknowledged + TOLERANCE < time);
+        let is_later = put.asked > time + TOLERANCE && !put.may_be_stamped_early;
+        if is_earlier && !has_key {
+            cluster.fail(format!("the restore to {time:?} lacks key {key}, which was put at {:?}", put.asked));
+        } else if is_later && *has_key {
+            cluster.fail(format!("the restore to {time:?} has key {key}, which was put at {:?}", put.asked));
+        }
+    }
+}
