@@ -15,7 +15,7 @@ use cartwheel::message::client::{BucketChange, BucketEdit, LaggingHistory, Reque
 use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use futures::StreamExt;
-use futures::future::{AbortHandle, abortable, join_all, join3};
+use futures::future::{AbortHandle, abortable, join, join_all, join3};
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -82,6 +82,33 @@ struct Drain<'a> {
 
 impl Drainers {
     pub(crate) async fn run(self: Arc<Self>) {
+        join(self.assign(), self.store_clock_falls()).await;
+    }
+
+    /// Stores the falls of the cluster time in all histories, since a drainer that has restarted misses them (rule 23).
+    async fn store_clock_falls(&self) {
+        let mut stored = Vec::new();
+        loop {
+            let ring = self.node.ring();
+            if !ring.buckets().any(|bucket| bucket.logs_changes()) {
+                self.gateway.ring_after(&ring).await;
+                continue;
+            }
+            let falls = self.node.cluster_clock.recent_falls();
+            if falls.iter().any(|range| !stored.contains(range)) {
+                let mut has_failed = false;
+                for (_, bucket) in histories(&ring).into_values() {
+                    has_failed |= Log { node: &self.node, bucket }.add_clock_falls(&falls).await.is_err();
+                }
+                if !has_failed {
+                    stored = falls;
+                }
+            }
+            sleep(ASSIGNMENT_INTERVAL).await;
+        }
+    }
+
+    async fn assign(self: &Arc<Self>) {
         let mut running = BTreeMap::<BucketId, Running>::new();
         let mut drains = FuturesUnordered::new();
         loop {
@@ -96,15 +123,13 @@ impl Drainers {
                 running.entry(id).or_insert_with(|| {
                     let progress = Progress { lag: Lag::new(self.node.now()), backed_up_ms: 0 };
                     let progress = Arc::new(SharedStats::new(progress));
-                    let (own, shared, source_id) = (Arc::clone(&self), Arc::clone(&progress), source.id);
+                    let (own, shared, source_id) = (Arc::clone(self), Arc::clone(&progress), source.id);
                     let (drain, abort) = abortable(self.threads.run(id, move || own.drain(source_id, bucket, shared)));
                     drains.push(drain);
                     Running { name: source.name.clone(), progress, abort }
                 });
             }
             self.publish(&running);
-            // Any node may drain a history next.
-            self.node.cluster_clock.recent_falls();
             tokio::select! {
                 biased;
                 Some(_aborted) = drains.next() => {}

@@ -58,6 +58,22 @@ impl Log<'_> {
         Ok((ClockSteps::of(&got)?, got.version.unwrap_or(0)))
     }
 
+    /// Stores the ranges in which the cluster time has fallen, and returns all stored ranges.
+    pub(super) async fn add_clock_falls(&self, falls: &[(u64, u64)]) -> Result<ClockSteps, RequestError> {
+        let (stored, version) = self.clock_steps().await?;
+        let mut steps = stored.clone();
+        for &(from_ms, until_ms) in falls {
+            if !steps.covers((from_ms, until_ms)) {
+                tracing::warn!(history = self.bucket.name, from_ms, until_ms, "the cluster time has fallen");
+                steps.add((from_ms, until_ms));
+            }
+        }
+        if steps != stored {
+            self.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
+        }
+        Ok(steps)
+    }
+
     /// A segment and its version.
     pub(super) async fn segment(&self, number: u64) -> Result<Option<(Segment, u64)>, RequestError> {
         let got = self.get(segment_key(number), None).await?;

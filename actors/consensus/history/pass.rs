@@ -148,15 +148,7 @@ impl<'a> Passes<'a> {
         if falls.is_empty() {
             return Ok(());
         }
-        let (mut steps, version) = self.log.clock_steps().await?;
-        falls.retain(|range| !steps.covers(*range));
-        if !falls.is_empty() {
-            for (from_ms, until_ms) in falls {
-                tracing::warn!(history = self.log.bucket.name, from_ms, until_ms, "the cluster time has fallen");
-                steps.add((from_ms, until_ms));
-            }
-            self.log.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
-        }
+        let steps = self.log.add_clock_falls(&falls).await?;
         *self.stored_steps.lock() = steps;
         Ok(())
     }

@@ -8,7 +8,7 @@ use crate::time::{Moment, WallTime};
 /// How long a jump ahead must last before a fall from it counts: otherwise the fall only corrects the jump.
 const PROBATION: Duration = Duration::from_secs(600);
 
-/// How long a history learns of a fall, as when its drainer moves to this node.
+/// How long a node tries to store a fall in the histories.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 /// A reading of the cluster time.

@@ -225,19 +225,29 @@ pub fn of_the_largest_values(seed: u64) -> Simulation {
     })
 }
 
-/// All clocks are some minutes behind for a while, but not behind the last change of the history.
+/// All clocks are some minutes behind for a while, but not behind the last change of the history. Only one node stays up.
 pub fn after_clocks_behind(seed: u64) -> Simulation {
-    simulation(seed, "restores after all clocks were behind", async |operator| {
+    simulation(seed, "restores after all clocks were behind", async move |operator| {
         let before_ms = operator.write("key", "before").await?;
         operator.cluster.sleep(secs(150)).await;
-        let quiet_ms = now_ms(&operator.client) - 30_000;
+        let fall_ms = now_ms(&operator.client);
         operator.set_clocks(MachineFault::JumpClock(-100_000)).await;
+        for node in [1 + seed % 3, 1 + (seed + 1) % 3] {
+            let cluster = &operator.cluster;
+            cluster.inject(cluster.now(), Fault::Kill(vec![node]));
+            cluster.inject(cluster.now() + millis(200), Fault::Restart(vec![node]));
+            cluster.sleep(secs(6)).await;
+        }
         operator.write("key", "stamped too early").await?;
         operator.set_clocks(MachineFault::SetClockRight).await;
+        // The node has forgotten the fall by then.
+        operator.cluster.sleep(secs(65)).await;
 
-        let restored = operator.restored(quiet_ms, "key").await;
-        operator
-            .expect(matches!(restored, Err(BackupError::ClockStep { .. })), &format!("a restore gives {restored:?}"));
+        for time_ms in [fall_ms - 30_000, fall_ms + 12_000] {
+            let restored = operator.restored(time_ms, "key").await;
+            let is_refused = matches!(restored, Err(BackupError::ClockStep { .. }));
+            operator.expect(is_refused, &format!("a restore gives {restored:?}"));
+        }
         operator.expect(operator.restored(before_ms, "key").await? == Some(b"before".into()), "the restore is wrong");
         Ok(())
     })
