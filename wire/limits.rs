@@ -433,6 +433,9 @@ pub const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
 /// The records from which a Merkle leaf is compared in parts, as the leaf of a large partition key is.
 pub const LEAF_PART_RECORDS: usize = 4096;
 
+/// The time for closing a history, or for finding a time in it. Either takes dozens of round trips between the nodes.
+pub const HISTORY_REQUEST_TIME: Duration = Duration::from_secs(20);
+
 /// How long a bucket may keep its history.
 pub const HISTORY_RETENTIONS_MS: std::ops::RangeInclusive<u64> = FEED_RETENTIONS_MS;
 

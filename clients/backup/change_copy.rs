@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::consensus::cdc::HistoryCursor;
+use cartwheel::limits::HISTORY_REQUEST_TIME;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     ChangeCause, ClosedHistory, HistoryClose, HistoryClosed, HistoryPage, HistoryRead, KeyChange, RequestError, Survey,
@@ -20,9 +21,6 @@ use crate::{BackupError, Repository, clock_steps};
 /// How long a request is retried, which outlasts the failover of a proposer and the resolution of its transactions.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const EXTRA_TIME_MAX: Duration = Duration::from_secs(30);
-
-/// The time that a closing gets beyond the client's timeout. Beside writes it takes some sixty round trips between the nodes.
-const CLOSING_TIME: Duration = Duration::from_secs(20);
 
 /// A node closes a few histories at a time.
 const TIME_PER_HISTORY: Duration = Duration::from_millis(20);
@@ -61,7 +59,9 @@ pub fn has_reached(page: &HistoryPage, bucket: &Bucket, end: u64) -> Result<bool
 
 /// Closes the present in the history of one bucket, without retries beyond those of the client.
 pub async fn close_history(client: &Client, bucket: &str) -> Result<HistoryClosed, Error> {
-    client.ask_with_extra_time(&HistoryClose { buckets: vec![bucket.to_owned()], backed_up_ms: 0 }, CLOSING_TIME).await
+    client
+        .ask_with_extra_time(&HistoryClose { buckets: vec![bucket.to_owned()], backed_up_ms: 0 }, HISTORY_REQUEST_TIME)
+        .await
 }
 
 impl Histories<'_> {
@@ -82,7 +82,7 @@ impl Histories<'_> {
     }
 
     pub async fn close(self, buckets: &[Bucket], backed_up_ms: u64) -> Result<HistoryClosed, Error> {
-        let extra = CLOSING_TIME + TIME_PER_HISTORY * buckets.len() as u32;
+        let extra = HISTORY_REQUEST_TIME + TIME_PER_HISTORY * buckets.len() as u32;
         let buckets = buckets.iter().map(|bucket| bucket.name.clone()).collect();
         self.ask_within(&HistoryClose { buckets, backed_up_ms }, extra).await
     }

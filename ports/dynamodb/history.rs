@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cartwheel::consensus::cdc::HistoryCursor;
 use cartwheel::key::BucketId;
+use cartwheel::limits::HISTORY_REQUEST_TIME;
 use cartwheel::message::Message;
 use cartwheel::message::client::{HistoryClose, HistoryRead, RequestError};
 use cartwheel_dynamodb_api::{Changes, ClosedLog, Error, ErrorName, Position, Table};
@@ -26,7 +27,8 @@ async fn ask<M: Message>(
 ) -> Result<M::Reply, RequestError> {
     let ring = session.gateway.ring();
     let name = ring.bucket_of(BucketId(table.id)).map_or(&table.name, |bucket| &bucket.name);
-    session.ask(&request(name.clone())).await
+    let (message, timeout_ms) = (request(name.clone()), HISTORY_REQUEST_TIME.as_millis() as u32);
+    crate::session::read(async || session.gateway.ask(&session.caller, &message, timeout_ms).await).await
 }
 
 pub async fn close(session: &Session<'_>, table: &Table) -> Result<ClosedLog, Error> {

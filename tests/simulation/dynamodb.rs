@@ -71,3 +71,8 @@ fn a_token_stands_for_no_success_after_a_truncation() {
 fn another_node_builds_the_index_of_a_node_whose_disk_hangs() {
     assert_clean(indexer_with_a_hung_disk);
 }
+
+#[test]
+fn a_stream_is_read_between_distant_nodes() {
+    crate::seeds::assert_clean(crate::cases::distant_streams::read_beside_writes);
+}

@@ -1,6 +1,7 @@
 //! The history of a bucket over HTTP.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use cartwheel::limits::HISTORY_REQUEST_TIME;
 use cartwheel::message::Message;
 use cartwheel::message::client::{ChangeCause, HistoryRead, KeyChange};
 use cartwheel::time::WallTime;
@@ -88,7 +89,8 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         key,
         limit: query.limit,
     };
-    let (page, view) = (call.ask(&request).await?, query.format.view(&bucket));
+    let page = call.gateway.ask(&call.caller, &request, HISTORY_REQUEST_TIME.as_millis() as u32).await?;
+    let view = query.format.view(&bucket);
     let changes = Vec::from_iter(page.changes.into_iter().map(|change| Change::of(change, view.as_ref())));
     let values = changes.iter().flat_map(|change| change.old.iter().chain(&change.new));
     let values_len = values.map(VersionedValue::value_len).sum();

@@ -15,6 +15,7 @@ pub mod dead_clients;
 pub mod dead_ranges;
 pub mod decommission;
 pub mod deletes;
+pub mod distant_streams;
 pub mod distant_zones;
 pub mod duplicate_nodes;
 pub mod dynamodb;

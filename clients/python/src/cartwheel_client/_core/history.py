@@ -1,6 +1,7 @@
 """The reads of a bucket's history, as in `clients/rust/history.rs`."""
 
 import functools
+import time
 from datetime import datetime, timedelta, timezone
 from typing import Generic, TypeVar
 
@@ -33,16 +34,21 @@ class History(Generic[T]):
     def next(self) -> Steps[HistoryBatch[T]]:
         if self._is_idle:
             yield Sleep(_POLL_PAUSE)
-        read = functools.partial(self._bucket.history, (self._cursor, *self._fields))
+        read = functools.partial(self._read, time.monotonic())
         changes, self._cursor, is_caught_up = yield from through_outage(read, self._outage_max)
         self._is_idle = is_caught_up and not changes
         return HistoryBatch(list(map(self._change, changes)), self._cursor, is_caught_up)
 
+    def _read(self, began: float) -> Steps[messages.HistoryPage]:
+        # A read from a time searches the segments in series, which is slow between distant nodes.
+        wait = min(time.monotonic() - began, self._outage_max / 4)
+        return self._bucket.history((self._cursor, *self._fields), wait)
+
     def _change(self, change: messages.Changed) -> KeyChange[T]:
         old = functools.partial(self._bucket.decoded, change.old)
         new = functools.partial(self._bucket.decoded, change.new)
-        time = time_of(change.time_ms)
-        return KeyChange(change.position, time, change.key, change.cause, old, new)
+        changed = time_of(change.time_ms)
+        return KeyChange(change.position, changed, change.key, change.cause, old, new)
 
 
 def _from_ms(since: object, has_cursor: bool) -> int:

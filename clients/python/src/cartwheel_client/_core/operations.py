@@ -265,11 +265,11 @@ class Operations(Generic[T]):
         request = Request(messages.WATCH, lambda: body, messages.watched, wait=wait)
         return self._ask(request, None, min(end, self._exchange.deadline(None) + wait))
 
-    def history(self, fields: Sequence[object]) -> Steps[messages.HistoryPage]:
-        """Requests one page of the history; `fields` follow the name of the bucket."""
+    def history(self, fields: Sequence[object], wait: float) -> Steps[messages.HistoryPage]:
+        """Requests one page of the history. The client's timeout counts from the end of `wait`."""
         body = messages.pack((self._name, *fields))
-        request = Request(messages.HISTORY_READ, lambda: body, messages.history_page)
-        return self._ask(request, None, self._exchange.deadline(None))
+        request = Request(messages.HISTORY_READ, lambda: body, messages.history_page, wait=wait)
+        return self._ask(request, None, self._exchange.deadline(None) + wait)
 
     def encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
