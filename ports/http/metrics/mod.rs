@@ -7,6 +7,7 @@ mod page;
 
 use cartwheel::counters::SiblingCounters;
 use cartwheel::message::client::{Counters, CountersDescription, Jobs, RequestError, Status};
+use cartwheel::ring::layout::Leases;
 use prometheus_client::metrics::MetricType::{Gauge, Histogram};
 
 use self::counters::{METRICS, by_owner};
@@ -45,11 +46,19 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
         jobs.as_ref().is_ok_and(|jobs| jobs.is_erasing),
     );
     own.jobs(&jobs.map(|own| Vec::from_iter(own.all().cloned())).unwrap_or_default());
+    own.leases(call.gateway.ring().leases());
     own.node_stats(&call.gateway.node_stats());
     Ok(page.into_text())
 }
 
 impl NodePage<'_> {
+    fn leases(&mut self, leases: &Leases) {
+        let help = "Restores and imports of the cluster that have begun a bulk load, and have not ended it.";
+        self.gauge("bulk_loads", help, leases.loads.len() as f64);
+        let help = "Backups and exports for which the cluster keeps temporary histories.";
+        self.gauge("temporary_history_leases", help, leases.histories.len() as f64);
+    }
+
     fn counters(&mut self, node: &CountersDescription) {
         for metric in METRICS {
             let samples = (metric.samples)(node).into_iter().map(|(labels, value)| (labels, Value::Whole(value)));
