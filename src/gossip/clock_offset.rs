@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::clock_jumps::ClockJumps;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
 use crate::node::NodeId;
@@ -49,6 +50,7 @@ pub struct ClockOffsets {
     trust: Trust,
     /// The lowest wall clock among this node and the peers that it has heard last, at a local moment.
     lowest: Option<(Moment, WallTime)>,
+    jumps: ClockJumps,
 }
 
 /// The cluster time at one reading of both local clocks.
@@ -74,7 +76,7 @@ enum Trust {
 impl ClockOffsets {
     /// Starts by trusting the local wall clock. `limit` is the largest allowed offset of that clock.
     pub fn new(limit: Duration) -> Self {
-        Self { limit, anchor: None, trust: Trust::Now, lowest: None }
+        Self { limit, anchor: None, trust: Trust::Now, lowest: None, jumps: ClockJumps::default() }
     }
 
     /// Starts without a verified time, as a node does after its start.
@@ -127,7 +129,15 @@ impl ClockOffsets {
         let time = WallTime(wall.0.saturating_add_signed(offset_ms));
         self.anchor = if members == [own] { None } else { Some(Anchor { moment: now, wall, time }) };
         self.trust = trust;
+        if trust != Trust::Never {
+            self.jumps.note(now, time, self.limit);
+        }
         trust == Trust::Now
+    }
+
+    /// The lowest cluster time of the last `span`, which is more than `span` ago if the time has jumped ahead meanwhile.
+    pub fn time_before(&self, span: Duration, now: Moment, wall: WallTime) -> WallTime {
+        self.jumps.time_before(span, now, self.cluster_time(now, wall))
     }
 
     /// Whether a sample of the members confirms the time that a majority has verified, so that no round with all members
