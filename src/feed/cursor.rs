@@ -103,13 +103,16 @@ pub(super) struct Witness {
     pub(super) last: u64,
 }
 
+/// Marks a log of which a watch with `from_now` has read only entries that predate it.
+pub(super) const BEFORE_START: u32 = 0;
+
 /// How far a watch has read one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LogProgress {
     pub(super) read: u64,
     /// The number of positions before `read` whose entries a crash may have lost.
     pub(super) doubtful: u64,
-    /// The last time that a member's reply mentioned this log, in seconds since 1970.
+    /// The last time that a member's reply mentioned this log, in seconds since 1970; or [`BEFORE_START`].
     pub(super) seen: u32,
 }
 
@@ -275,6 +278,11 @@ impl Cursor {
         self.logs.get(&log).map(|progress| progress.read)
     }
 
+    /// Whether the unread entries of a log were all written after the start of the watch.
+    pub(super) fn has_passed_start(&self, log: LogId) -> bool {
+        self.logs.get(&log).is_some_and(|progress| progress.seen != BEFORE_START)
+    }
+
     /// Notes that the watch has read a log up to `position`. Positions after `log.complete` stay doubtful: a crash may
     /// have lost their entries, so the other owners' entries for the same changes must still be reported.
     pub(super) fn advance(&mut self, log: &LogEnd, position: u64, now: u32) {
@@ -321,7 +329,7 @@ impl Cursor {
         }
         ended.sort_unstable();
         for (seen, log) in ended {
-            if seen < self.horizon || self.logs.len() > members + ENDED_LOGS_MAX {
+            if seen != BEFORE_START && seen < self.horizon || self.logs.len() > members + ENDED_LOGS_MAX {
                 self.logs.remove(&log);
             }
         }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::block::{self, Entry, EntryPosition};
-use super::cursor::{Cursor, stale};
+use super::cursor::{BEFORE_START, Cursor, stale};
 use super::scope::Scope;
 use crate::feed::messages::Changes;
 use crate::message::client::RequestError;
@@ -19,6 +19,8 @@ pub struct LogPage {
     pub(super) reply: Changes,
     /// The entries of the watched keys after the cursor. Those of a log are in the order of their positions.
     pub(super) entries: Vec<Entry>,
+    /// Whether the reply was cut short among the entries that predate a watch with `from_now`.
+    pub(super) ends_before_start: bool,
 }
 
 impl LogPage {
@@ -29,7 +31,9 @@ impl LogPage {
         let resumed_at = reply.logs.first().and_then(|log| cursor.read(log.id));
         let last_read = EntryPosition { log_index: 0, position: resumed_at.unwrap_or(0) };
         let reported_until = cursor.began.max(cursor.horizon);
-        let mut entries = Vec::new();
+        // Only the first entries of a member can predate the watch. Later ones with an early time are from wrong clocks.
+        let has_passed_start = reply.logs.first().is_some_and(|log| cursor.has_passed_start(log.id));
+        let (mut entries, mut ignores_before) = (Vec::new(), cursor.ignores_before.filter(|_| !has_passed_start));
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
             // Skip a trimmed block that had nothing left to report: it predates the watch (`began`), or the time up to
@@ -40,7 +44,10 @@ impl LogPage {
             }
             let decoded = block::read(log_index, last, block, |entry| {
                 // A time of zero is unknown.
-                let predates_watch = entry.time != 0 && Some(entry.time) < cursor.ignores_before;
+                let predates_watch = entry.time != 0 && Some(entry.time) < ignores_before;
+                if entry.time != 0 && !predates_watch {
+                    ignores_before = None;
+                }
                 if entry.at > last_read && !predates_watch && scope.contains(&entry.key) {
                     entries.push(entry);
                 }
@@ -54,7 +61,7 @@ impl LogPage {
                 return Err(stale("is older than the change log of a node"));
             }
         }
-        Ok(Self { reply, entries })
+        Ok(Self { ends_before_start: ignores_before.is_some() && !reply.is_whole, reply, entries })
     }
 
     /// The member's reply, without its blocks.
@@ -83,6 +90,7 @@ impl LogPage {
     /// such entry, all logs of the reply are marked as read to their ends. `now` is in seconds since 1970.
     pub(super) fn advance(&self, cursor: &mut Cursor, first_unread: usize, now: u32) {
         let next_entry = self.entries.get(first_unread);
+        let now = if self.ends_before_start { BEFORE_START } else { now };
         for (log_index, log) in self.reply.logs.iter().enumerate() {
             if let Some(entry) = next_entry
                 && entry.at.log_index as usize == log_index
@@ -127,29 +135,60 @@ mod tests {
     use crate::feed::messages::LogEnd;
     use crate::version::LogId;
 
-    /// Whether a cursor with the horizon 85 survives that the next block of a log, written at `time`, is trimmed.
-    fn survives_trim(time: u32) -> bool {
-        let scope = Scope::example(1);
-        let view = scope.ring.layout().view();
-        let log = LogEnd { id: LogId(7), complete: 900, last: 900 };
-        let mut cursor = Cursor::new(&scope, 1, 20);
-        cursor.time = 95;
-        cursor.horizon = 85;
-        cursor.advance(&log, 300, 95);
-        let reply = Changes {
-            view,
+    fn reply(scope: &Scope, log: LogEnd, blocks: Vec<(u32, u64, Bytes)>) -> Changes {
+        Changes {
+            view: scope.ring.layout().view(),
             lacking: Vec::new(),
             time: 106,
             current: log.id,
             logs: vec![log],
-            blocks: vec![(0, 600, Bytes::copy_from_slice(&time.to_be_bytes()))],
+            blocks,
             rest: Bytes::new(),
             is_whole: true,
             known: Vec::new(),
             sums: Vec::new(),
             records: Vec::new(),
-        };
-        LogPage::of(reply, &scope, &cursor).is_ok()
+        }
+    }
+
+    /// Whether a cursor with the horizon 85 survives that the next block of a log, written at `time`, is trimmed.
+    fn survives_trim(time: u32) -> bool {
+        let scope = Scope::example(1);
+        let log = LogEnd { id: LogId(7), complete: 900, last: 900 };
+        let mut cursor = Cursor::new(&scope, 1, 20);
+        cursor.time = 95;
+        cursor.horizon = 85;
+        cursor.advance(&log, 300, 95);
+        let blocks = vec![(0, 600, Bytes::copy_from_slice(&time.to_be_bytes()))];
+        LogPage::of(reply(&scope, log, blocks), &scope, &cursor).is_ok()
+    }
+
+    /// The times of the entries that a watch from the time 50 takes from each reply of a member that has missed its start.
+    fn times_taken(replies: &[&[u32]]) -> Vec<u32> {
+        let scope = Scope::example(1);
+        let (mut cursor, mut last, mut taken) = (Cursor::new(&scope, 1, 50), 0, Vec::new());
+        (cursor.ignores_before, cursor.horizon) = (Some(50), 50);
+        for times in replies {
+            let mut blocks = Vec::new();
+            for time in *times {
+                last += block::POSITIONS;
+                // The header, and an entry of the key `k` without an outline.
+                let block = [&[0; 4][..], &time.to_be_bytes(), &[0, 0, 0, 0, 1, b'k', 0, 0, 0, 0]].concat();
+                blocks.push((0, last, block.into()));
+            }
+            let log = LogEnd { id: LogId(7), complete: last, last };
+            let page = LogPage::of(Changes { is_whole: false, ..reply(&scope, log, blocks) }, &scope, &cursor).unwrap();
+            page.advance(&mut cursor, page.entries.len(), 60);
+            // The member misses a page.
+            cursor.prune(&Default::default(), 3);
+            taken.extend(page.entries.iter().map(|entry| entry.time));
+        }
+        taken
+    }
+
+    #[test]
+    fn a_watch_from_now_ignores_early_times_only_at_the_start_of_a_log() {
+        assert_eq!(times_taken(&[&[10, 0], &[30, 51, 5], &[6, 52]]), [0, 51, 5, 6, 52]);
     }
 
     #[test]

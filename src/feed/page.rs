@@ -270,6 +270,8 @@ impl Excerpts<'_> {
         if !cursor.is_caught_up || !self.are_complete() {
             return;
         }
+        // Every log is read past the start of the watch, so an earlier time now comes from clocks that were set back.
+        cursor.ignores_before = None;
         // An entry from anti-entropy or a transfer (`Pulled`) may be for a change of any age. Don't advance the horizon
         // while such an entry is unread: if the horizon passed the change, the watch could mistake it for already
         // reported.

@@ -164,8 +164,12 @@ mod tests {
             sums: Vec::new(),
             records: Vec::new(),
         };
-        let by_member =
-            up.iter().map(|node| (NodeId(*node), LogPage { reply: reply.clone(), entries: Vec::new() })).collect();
+        let by_member = up
+            .iter()
+            .map(|node| {
+                (NodeId(*node), LogPage { reply: reply.clone(), entries: Vec::new(), ends_before_start: false })
+            })
+            .collect();
         question(Excerpts { scope: &scope, by_member, ranking: Default::default(), now: 20, grace: 0 }, cursor)
     }
 
