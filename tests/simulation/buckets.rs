@@ -239,6 +239,11 @@ fn a_history_is_restored_and_followed_between_distant_nodes() {
 }
 
 #[test]
+fn restarts_while_all_clocks_are_ahead_spoil_no_restore() {
+    crate::seeds::assert_clean(crate::cases::history_restores::after_restarts_with_clocks_ahead);
+}
+
+#[test]
 fn clocks_that_were_all_ahead_purge_no_bucket_and_spoil_no_restore() {
     crate::seeds::assert_clean(crate::cases::history_restores::after_clocks_ahead);
 }

@@ -44,6 +44,9 @@ const RETENTION_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The most segments that one step of the retention drops: more than a log writes between two steps.
 const DROPS_MAX: u64 = 16 * 1024;
 
+/// The histories that get a fall of the cluster time at once: all must have it before the node forgets the next one.
+const FALLS_AT_ONCE: usize = 64;
+
 /// The lag from which `health` names a history, and the most histories that it names for one node.
 const LAG_MAX: Duration = Duration::from_secs(30);
 const LAGGING_MAX: usize = 16;
@@ -96,11 +99,10 @@ impl Drainers {
             }
             let falls = self.node.cluster_clock.recent_falls();
             if falls.iter().any(|range| !stored.contains(range)) {
-                let mut has_failed = false;
-                for (_, bucket) in histories(&ring).into_values() {
-                    has_failed |= Log { node: &self.node, bucket }.add_clock_falls(&falls).await.is_err();
-                }
-                if !has_failed {
+                let add = async |(_, bucket)| Log { node: &self.node, bucket }.add_clock_falls(&falls).await.is_ok();
+                let additions = futures::stream::iter(histories(&ring).into_values()).map(add);
+                let are_stored: Vec<bool> = additions.buffer_unordered(FALLS_AT_ONCE).collect().await;
+                if !are_stored.contains(&false) {
                     stored = falls;
                 }
             }

@@ -161,21 +161,19 @@ impl<'a> Passes<'a> {
         if reached_ms <= plausible_ms || reached_ms < self.noted_ms.load(Ordering::Relaxed) {
             return Ok(());
         }
+        // A stored range that has this time may be that of a fall, which begins later than the wrong timestamps.
+        let segments = Search::new(drainer.control.first, Some(drainer.last + 1));
+        let (_, last) = self.log.search(segments, |segment| segment.latest_ms() <= plausible_ms).await?;
+        let from_ms = last.latest_ms().max(drainer.control.dropped_ms).min(now.0);
         let (mut steps, version) = self.log.clock_steps().await?;
-        // Each closing raises the floor by a millisecond, which the range has room for.
-        let mut until_ms = reached_ms.saturating_add(tolerance_ms);
-        match steps.end_of(reached_ms) {
-            Some(end_ms) if steps.end_of(plausible_ms) == Some(end_ms) => until_ms = end_ms,
-            _ => {
-                let segments = Search::new(drainer.control.first, Some(drainer.last + 1));
-                let (_, last) = self.log.search(segments, |segment| segment.latest_ms() <= plausible_ms).await?;
-                let from_ms = last.latest_ms().max(drainer.control.dropped_ms).min(now.0);
-                steps.add((from_ms, until_ms));
-                self.log.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
-                tracing::warn!(history = self.log.bucket.name, from_ms, until_ms, "a history has times that lie ahead");
-            }
+        if !steps.covers((from_ms, reached_ms + 1)) {
+            // Each closing raises the floor by a millisecond, which the range has room for.
+            let until_ms = reached_ms.saturating_add(tolerance_ms);
+            steps.add((from_ms, until_ms));
+            self.log.put(CLOCK_STEPS_KEY, steps.encode(), Some(version)).await?;
+            tracing::warn!(history = self.log.bucket.name, from_ms, until_ms, "a history has times that lie ahead");
         }
-        self.noted_ms.store(until_ms, Ordering::Relaxed);
+        self.noted_ms.store(steps.end_of(reached_ms).unwrap_or(0), Ordering::Relaxed);
         Ok(())
     }
 

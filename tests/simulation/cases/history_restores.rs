@@ -91,6 +91,12 @@ impl Operator {
         self.cluster.sleep(secs(5)).await;
     }
 
+    async fn restart(&self, node: u64) {
+        self.cluster.inject(self.cluster.now(), Fault::Kill(vec![node]));
+        self.cluster.inject(self.cluster.now() + millis(200), Fault::Restart(vec![node]));
+        self.cluster.sleep(secs(6)).await;
+    }
+
     fn expect(&self, is_right: bool, otherwise: &str) {
         if !is_right {
             self.cluster.fail(otherwise.to_owned());
@@ -178,6 +184,25 @@ pub fn after_clocks_ahead(seed: u64) -> Simulation {
     })
 }
 
+/// Each node starts while all clocks are ahead, and so takes their correction for a fall.
+pub fn after_restarts_with_clocks_ahead(seed: u64) -> Simulation {
+    simulation(seed, "restores after restarts with clocks ahead", async |operator| {
+        operator.write("key", "before").await?;
+        let (anchor, anchor_ms) = (operator.cluster.now(), now_ms(&operator.client));
+        operator.set_clocks(MachineFault::JumpClock(3_600_000)).await;
+        operator.write("key", "during").await?;
+        let during_ms = anchor_ms + (operator.cluster.now() - anchor).as_millis() as u64;
+        for node in 1..=3 {
+            operator.restart(node).await;
+        }
+        operator.set_clocks(MachineFault::SetClockRight).await;
+        let restored = operator.restored(during_ms, "key").await;
+        let is_refused = matches!(restored, Err(BackupError::ClockStep { .. }));
+        operator.expect(is_refused, &format!("a restore gives {restored:?}"));
+        Ok(())
+    })
+}
+
 /// One bucket has a single replica, so its history stops while a node is down.
 pub fn beside_a_lagging_history(seed: u64) -> Simulation {
     simulation(seed, "a follower beside a lagging history", async |operator| {
@@ -233,10 +258,7 @@ pub fn after_clocks_behind(seed: u64) -> Simulation {
         let fall_ms = now_ms(&operator.client);
         operator.set_clocks(MachineFault::JumpClock(-100_000)).await;
         for node in [1 + seed % 3, 1 + (seed + 1) % 3] {
-            let cluster = &operator.cluster;
-            cluster.inject(cluster.now(), Fault::Kill(vec![node]));
-            cluster.inject(cluster.now() + millis(200), Fault::Restart(vec![node]));
-            cluster.sleep(secs(6)).await;
+            operator.restart(node).await;
         }
         operator.write("key", "stamped too early").await?;
         operator.set_clocks(MachineFault::SetClockRight).await;

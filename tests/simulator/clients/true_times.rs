@@ -1,6 +1,7 @@
 //! Restores to times that an operator has read from a right clock, after all clocks of the cluster were wrong. Each must
 //! give the state of that time, or refuse (HISTORY.md, rule 23).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_backup::{BackupError, HistoryOptions, Target};
@@ -55,7 +56,8 @@ async fn write(cluster: &Cluster, until: Duration) -> Vec<Put> {
             let outcome = client.bucket(BUCKET).put(puts.len().to_string(), "value").await;
             // A node goes by its last verified time until it has measured the clocks again.
             let history = cluster.history.borrow();
-            let may_be_stamped_early = history.wrong_clocks.iter().any(|clock| !clock.is_ahead);
+            let behind = history.wrong_clocks.iter().filter(|clock| !clock.is_ahead).map(|clock| clock.node);
+            let may_be_stamped_early = BTreeSet::from_iter(behind).len() > 1;
             puts.push(Put { asked, acknowledged: outcome.is_ok().then(|| cluster.now()), may_be_stamped_early });
         }
         cluster.sleep(millis(dice.between(200, 1_000))).await;
