@@ -41,7 +41,9 @@ impl ClockWatch {
         router.route(move |_: ClockQuery| {
             let WallTime(wall_ms) = clock.clock.wall();
             let verified_ms = clock.verified().map(|time| time.0);
-            async move { Ok(ClockReading { wall_ms, verified_ms }) }
+            let unjumped = Option::as_ref(&clock.offsets.read())
+                .and_then(|offsets| offsets.unjumped_time(clock.clock.now(), WallTime(wall_ms)));
+            async move { Ok(ClockReading { wall_ms, verified_ms, unjumped_ms: unjumped.map(|time| time.0) }) }
         });
     }
 
@@ -95,7 +97,7 @@ impl ClockWatch {
         let asked = self.clock.now();
         let asked_wall = self.clock.wall();
         // A peer that is down is measured again in the next round.
-        let ClockReading { wall_ms, verified_ms } =
+        let ClockReading { wall_ms, verified_ms, unjumped_ms } =
             self.peers.call_within(peer, ClockQuery {}, REPLY_TIMEOUT).await.ok()?;
         let exchange = ClockExchange {
             asked,
@@ -103,6 +105,7 @@ impl ClockWatch {
             answered: self.clock.now(),
             wall: WallTime(wall_ms),
             verified: verified_ms.map(WallTime),
+            unjumped: unjumped_ms.map(WallTime),
         };
         Some((peer, exchange))
     }

@@ -39,6 +39,8 @@ pub struct ClockExchange {
     pub wall: WallTime,
     /// The peer's cluster time at the same instant, if the peer has ever had a verified time.
     pub verified: Option<WallTime>,
+    /// See [`ClockOffsets::unjumped_time`].
+    pub unjumped: Option<WallTime>,
 }
 
 /// The cluster time of one node.
@@ -130,9 +132,23 @@ impl ClockOffsets {
         self.anchor = if members == [own] { None } else { Some(Anchor { moment: now, wall, time }) };
         self.trust = trust;
         if trust != Trust::Never {
-            self.jumps.note(now, time, self.limit);
+            self.note_jumps(&readings, now, time);
         }
         trust == Trust::Now
+    }
+
+    /// A node that has just started learns from its peers whether the time has jumped.
+    fn note_jumps(&mut self, readings: &BTreeMap<NodeId, ClockExchange>, now: Moment, time: WallTime) {
+        if let Some(unjumped) = readings.values().filter_map(|reading| reading.unjumped).min() {
+            self.jumps.begin_at(now, unjumped);
+        }
+        self.jumps.note(now, time, self.limit);
+    }
+
+    /// The cluster time without its recent jumps ahead, if the wall clock is ahead of that by more than the limit.
+    pub fn unjumped_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
+        let time = self.jumps.unjumped(now)?;
+        (wall.0.saturating_sub(time.0) > self.limit.as_millis() as u64).then_some(time)
     }
 
     /// The lowest cluster time of the last `span`, which is more than `span` ago if the time has jumped ahead meanwhile.
@@ -293,7 +309,14 @@ mod tests {
             let asked_wall = WallTime(NOON + 1000 - round_trip_ms);
             (
                 NodeId(peer),
-                ClockExchange { asked, asked_wall, answered, wall: time(*ahead), verified: verified.map(time) },
+                ClockExchange {
+                    asked,
+                    asked_wall,
+                    answered,
+                    wall: time(*ahead),
+                    verified: verified.map(time),
+                    unjumped: None,
+                },
             )
         });
         let members: Vec<_> = (0..members).map(NodeId).collect();
@@ -372,7 +395,8 @@ mod tests {
     /// `asked_wall`, and have replied at once.
     fn round_after_a_suspend(offsets: &mut ClockOffsets, asked_wall: u64, peer_wall: u64) -> bool {
         let (moment, asked_wall, wall) = (at_ms(2100), WallTime(asked_wall), WallTime(peer_wall));
-        let reading = ClockExchange { asked: moment, asked_wall, answered: moment, wall, verified: Some(wall) };
+        let reading =
+            ClockExchange { asked: moment, asked_wall, answered: moment, wall, verified: Some(wall), unjumped: None };
         let readings = BTreeMap::from([(NodeId(1), reading), (NodeId(2), reading)]);
         offsets.round_ended(NodeId(0), &[0, 1, 2].map(NodeId), readings, (moment, RESUMED))
     }

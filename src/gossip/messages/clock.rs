@@ -12,4 +12,7 @@ pub struct ClockReading {
     pub wall_ms: u64,
     /// The node's cluster time; `None` if the node never had a verified time.
     pub verified_ms: Option<u64>,
+    /// The time without its recent jumps ahead, if the wall clock is ahead of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub unjumped_ms: Option<u64>,
 }
