@@ -29,10 +29,14 @@ struct Put {
 
 pub(super) async fn restore_to_true_times(cluster: Cluster, until: Duration) {
     let (puts, mut dice) = (write(&cluster, until + secs(4)).await, cluster.dice());
-    for quarter in 0..4 {
-        let time = cluster.now().min(until + secs(4)) * (25 * quarter + dice.below(25) as u32 + 1) / 100;
+    // Most times after the jump are refused, so the first ones are those of early puts.
+    let mut times = Vec::from_iter(puts.iter().filter_map(|put| put.acknowledged).step_by(3).take(2));
+    for _ in 0..3 {
+        times.push(millis(dice.below(until.as_millis() as u64 + 4_000)));
+    }
+    for (number, time) in times.into_iter().enumerate() {
         let Some(client) = connect(&cluster, &mut dice).await else { continue };
-        let copy = format!("{BUCKET}-copy-{quarter}");
+        let copy = format!("{BUCKET}-copy-{number}");
         let restore = restored_keys(&cluster, &client, (&copy, time), puts.len());
         match run(&cluster, "command: restore to a true time", restore).await {
             Some(Some(has_keys)) => check(&cluster, time, &puts, &has_keys),
