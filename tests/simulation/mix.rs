@@ -6,7 +6,7 @@ use std::thread::available_parallelism;
 use cartwheel::bucket::{BucketDurability, ValueType};
 use cartwheel::gossip::membership::MemberState;
 use cartwheel::message::client::{
-    BucketEdit, Condition, DatabaseEdit, Expiry, JobChange, Operation, StagedChange, UserEdit,
+    BucketEdit, Condition, DatabaseEdit, Expiry, JobChange, LeaseStep, LoadStep, Operation, StagedChange, UserEdit,
 };
 use cartwheel::message::{Sender, TABLE};
 use cartwheel::version::ConflictRule;
@@ -30,8 +30,6 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("BucketEdit::Schema", "as Operation::WriteItem"),
     ("Transact.items.action.Store.attributes.metadata", "an intent keeps it in one piece with the content type"),
     ("LoadStep::Unseal", "nodes send it for a commit that has not ended"),
-    ("LoadStep::Renew", "it takes a load of ten seconds: cases/copies.rs"),
-    ("LeaseStep::Renew", "it takes a copy of thirty seconds: cases/copies.rs"),
     ("BucketCreate.bucket.keyspace", "only a restore names a keyspace, and it sends `LoadChange`"),
     ("LoadWrite.items.is_continued", "it takes siblings of over 8 MiB: tests/process/backup.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
@@ -43,7 +41,8 @@ const NOT_MIXED: &[(&str, &str)] = &[
 ];
 
 /// What only a few runs in a thousand send, so that the first seeds may or may not. Directed cases send all.
-const SELDOM_SENT: &[&str] = &["AcceptDataLoss", "StagedChange::RemoveWithData", "LayoutCommit.without"];
+const SELDOM_SENT: &[&str] =
+    &["AcceptDataLoss", "StagedChange::RemoveWithData", "LayoutCommit.without", "LoadStep::Renew", "LeaseStep::Renew"];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
 const UNUSED_FIELDS: &[&str] = &[
@@ -132,6 +131,8 @@ fn unsent(sent: &BTreeMap<String, bool>) -> BTreeSet<String> {
         variants::<MemberState>("MemberChange.state"),
         variants::<UserEdit>("UserChange.change"),
         variants::<JobChange>("JobsChange.change"),
+        variants::<LoadStep>("LoadChange.step"),
+        variants::<LeaseStep>("HistoryLease.step"),
         variants::<ValueType>("BucketCreate.bucket.value_type"),
         variants::<ConflictRule>("BucketCreate.bucket.conflict"),
         variants::<BucketDurability>("BucketCreate.bucket.durability"),
