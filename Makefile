@@ -129,9 +129,10 @@ system-test: measure ## run real processes in network namespaces, under load and
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
 
+# In a directory of its own, clippy does not wait for the lock of another build.
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
-	cargo clippy --workspace --no-default-features --all-targets -- -D warnings
-	cargo clippy --workspace --no-default-features --test simulation -- -D warnings
+	cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --all-targets -- -D warnings
+	cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --test simulation -- -D warnings
 	@scripts/same-features $(TESTED)
 	@scripts/python lint
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check --hide-inclusion-graph bans licenses sources; \
