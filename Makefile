@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -
 OPTIMISED := --config .cargo/simulator.toml $(TESTED)
 SIMULATED := $(OPTIMISED) --test simulation
 
-# An eighth of the planted bugs, and a quarter of the first seeds, chosen by the commit.
+# An eighth of the planted bugs, a quarter of the first seeds, and half of the long suites in Python, chosen by the commit.
 ROTATING_SHARE = $(shell echo $$((0x$$(git rev-parse HEAD 2>/dev/null | cut -c1 | grep . || echo 0) % 8)))/8
 
 .PHONY: help demo extension setup tools install release dist measure test test-units test-processes test-python test-idle test-core test-fast simulator scenarios planted flips fuzz system-test sim scale sim-short golden ratchet bench compare figure8 check check-all fmt fmt-check lint doc
@@ -71,11 +71,11 @@ test: setup ## run the tests in Rust that need no optimised build; faster where 
 
 # The README's two commands come first, on a machine where nothing else has run. Targets that are joined by + run at the
 # same time: the lints use the core that is idle while the simulator compiles.
-check: ## what CI runs: the demo, `make test`, the tests in Python, scenarios, 25 seeds of the mix, an eighth of the planted bugs, lints
+check: ## what CI runs: the demo, `make test`, most tests in Python, scenarios, 25 seeds of the mix, an eighth of the planted bugs, lints
 	@SHARE=$(ROTATING_SHARE) scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted
-	@echo '`make check-all` adds the other seeds and planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
+	@echo '`make check-all` adds the other suites in Python, seeds and planted bugs, the instruction counts, the API documentation, and the comparison with dynoxide.'
 
-check-all: ## before a release: `make check` with 100 seeds, all planted bugs, instruction counts, API documentation and dynoxide
+check-all: ## before a release: `make check` with all tests in Python, 100 seeds, all planted bugs, instruction counts, API documentation and dynoxide
 	@dynoxide=$$(scripts/dynoxide) && PATH=$$dynoxide:$$PATH SHARE= scripts/steps demo test simulator+fmt-check+lint test-python test-idle scenarios+sim-short+planted ratchet+doc
 
 test-units: setup ## run the tests of `make test` that start no program
@@ -129,10 +129,10 @@ system-test: measure ## run real processes in network namespaces, under load and
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
 
-# In a directory of its own, clippy does not wait for the lock of another build.
+# Beside the simulator's build, clippy must neither wait for its lock nor slow its longest crate.
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
-	cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --all-targets -- -D warnings
-	cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --test simulation -- -D warnings
+	nice -n 19 cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --all-targets -- -D warnings
+	nice -n 19 cargo clippy --target-dir $(TARGET)/lint --workspace --no-default-features --test simulation -- -D warnings
 	@scripts/same-features $(TESTED)
 	@scripts/python lint
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check --hide-inclusion-graph bans licenses sources; \
