@@ -241,6 +241,9 @@ def run(options: Namespace) -> None:
     with in_processes(2) as pool, founded(options, 3) as cluster:
         open_bank(cluster, BANK, "--history=1d")
         open_bank(cluster, VAULT)
+        # A history begins with its first pass over the bucket, for which this command waits.
+        for bucket in BANK:
+            cluster.run("changes", bucket, "--once", TIMEOUT, limit=PATIENCE)
         opened = time.time()
         loads = [pool.apply_async(transfer, [cluster.endpoints(), each, options.pause]) for each in (BANK, VAULT)]
         with cluster.spawn(
