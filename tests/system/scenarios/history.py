@@ -131,6 +131,13 @@ def restore_beside(cluster: Cluster, buckets: Buckets, *words: object) -> list[i
     return read(cluster.endpoints(), tuple(until(partial(restore, bucket), PATIENCE) for bucket in buckets))
 
 
+def delete_copies(cluster: Cluster) -> None:
+    """Otherwise each later backup would copy them too."""
+    for bucket in cluster.ask("bucket", "list", TIMEOUT):
+        if bucket["name"].startswith("copy-"):
+            cluster.run("bucket", "delete", bucket["name"], "--yes", TIMEOUT)
+
+
 def followed_range(cluster: Cluster, followed: Path) -> tuple[float, float]:
     backups = [each for each in cluster.ask("backup", "list", followed) if each.get("latest_ms")]
     ensure(backups, "the follower has no backup yet")
@@ -188,6 +195,7 @@ def torture(cluster: Nodes, options: Namespace, opened: float) -> tuple[list[Any
             source = options.directory / "followed" if (options.restores - number) % 4 == 1 else None
             works.append(lambda source=source: restores.append(restore_to_random_time(cluster, opened, source)))
         under_kills(cluster, works, nemesis)
+        until(partial(delete_copies, cluster), PATIENCE)
     note(f"faults: {dict(Counter(nemesis.injected))}")
     return backups, exports, restores
 
