@@ -23,7 +23,8 @@ pub fn converted<R: Read + Send + 'static>(
         let ended = convert(text, &mut Output(Rc::clone(&pending)));
         let mut pending = pending.borrow_mut();
         let _ = pending.flush();
-        let _ = pending.sender.send(ended.map(|()| Vec::new()));
+        // The wrapping makes every error final, also one after which the reader of the text could go on.
+        let _ = pending.sender.send(ended.map(|()| Vec::new()).map_err(io::Error::other));
     })?;
     Ok(BufReader::new(Converted { lines: Some(lines), current: Cursor::default() }))
 }

@@ -114,9 +114,8 @@ impl Connect for Tls {
 
 /// Reads a file, which an editor may have saved with a byte order mark.
 pub(crate) fn read_pem(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let mut pem = Vec::new();
-    io::copy(&mut encoding_rs_io::DecodeReaderBytes::new(std::fs::File::open(path)?), &mut pem)?;
-    Ok(pem)
+    // Only a comment can have malformed text and still be PEM.
+    Ok(encoding_rs::UTF_8.decode(&std::fs::read(path)?).0.as_bytes().to_vec())
 }
 
 fn certificates(part: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {

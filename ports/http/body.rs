@@ -1,5 +1,6 @@
 //! The bodies of requests and responses, which count against their client's share of memory.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,14 +100,12 @@ pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<
     response
 }
 
-/// JSON as an editor may have saved it, in UTF-8 and without a byte order mark.
-pub fn decoded(json: &[u8]) -> Vec<u8> {
-    let mut text = Vec::with_capacity(json.len());
-    // Invalid UTF-8 stays as it is, so that the parser refuses it.
-    let mut decoded = encoding_rs_io::DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(json);
-    // Neither side can fail: both are in memory.
-    let _ = std::io::copy(&mut decoded, &mut text);
-    text
+pub const NOT_TEXT: &str = "the text is not UTF-8, nor intact UTF-16 with a byte order mark";
+
+/// JSON as an editor may have saved it, without a byte order mark; `None` if it has a malformed character.
+pub fn decoded(json: &[u8]) -> Option<Cow<'_, str>> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(json);
+    (!is_malformed).then_some(text)
 }
 
 pub fn to_json(value: &impl serde::Serialize) -> Bytes {
@@ -121,7 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_byte_order_mark_is_removed_and_invalid_utf_8_is_not_replaced() {
-        assert_eq!(decoded(b"\xef\xbb\xbf\"caf\xe9\""), b"\"caf\xe9\"");
+    fn a_byte_order_mark_is_removed_and_malformed_text_is_refused() {
+        assert_eq!(decoded(b"\xef\xbb\xbf1").as_deref(), Some("1"));
+        assert_eq!(decoded(b"\xff\xfe1\0").as_deref(), Some("1"));
+        assert_eq!(decoded(b"\xef\xbb\xbf\"caf\xe9\""), None);
+        assert_eq!(decoded(b"\xff\xfe\"\0\x3d\xd8\"\0"), None);
     }
 }

@@ -71,7 +71,10 @@ impl Call<'_> {
                 "set Content-Type: application/json",
             ));
         }
-        let text = body::decoded(&self.bytes(len_max).await?);
+        let bytes = self.bytes(len_max).await?;
+        let text =
+            body::decoded(&bytes).ok_or_else(|| Problem::bad_request(format!("invalid body: {}", body::NOT_TEXT)))?;
+        let text = text.into_owned();
         Ok(self.caller.account().hold(text.len()).attach_to(text.into()))
     }
 

@@ -147,7 +147,8 @@ impl View {
         };
         let bad = |cause: String| BadKey::new(&schema.key, &cause);
         let no_item = |invalid| bad(format!("a value is an item in plain JSON or DynamoDB JSON ({invalid})"));
-        let mut item = decode_any_item(&crate::body::decoded(json), schema).map_err(no_item)?;
+        let text = crate::body::decoded(json).ok_or_else(|| bad(crate::body::NOT_TEXT.to_owned()))?;
+        let mut item = decode_any_item(text.as_bytes(), schema).map_err(no_item)?;
         if let Some(key) = key {
             let given = of_stored_key(schema, key);
             for (name, value) in given.ok_or_else(|| bad(format!("no item has the key {}", quoted(key))))? {

@@ -88,6 +88,8 @@ fn a_row_has_the_number_of_its_first_line() {
 #[test]
 fn a_file_that_would_be_misread_gets_one_message_with_the_cause() {
     let cut = gzip(&b"{\"id\":1}\n".repeat(10));
+    let with_lone_surrogate = |before: &str, after: &str| [utf_16(before), vec![0x3d, 0xd8], utf_16(after)].concat();
+    let half_a_character = [utf_16("\u{feff}id\n1\n2"), vec![b'3']].concat();
     for (syntax, bytes, cause) in [
         (Csv, &b"Orders of May\nid,note\n1,a"[..], "no column \"id\""),
         (Csv, b"id,a,a\n1,2,3", "two of its columns"),
@@ -99,6 +101,11 @@ fn a_file_that_would_be_misread_gets_one_message_with_the_cause() {
         (Csv, b"\xef\xbb\xbfid,note\n1,caf\xe9", "line 2: the text is not UTF-8"),
         (Csv, b"id\tv\na\t\"tall\nb\tb\nc\t5\"\n", "line 2: two quotes enclose tabs"),
         (Csv, b"id,note\n1,caf\xe9", "line 2: the text is not UTF-8"),
+        (Csv, &with_lone_surrogate("\u{feff}id,note\n1,a\n2,", "b\n"), "line 3: the text is not UTF-8, nor intact"),
+        (Json, &with_lone_surrogate("\u{feff}{\"id\":1}\n{\"id\":\"", "\"}"), "line 2: the text is not UTF-8"),
+        (Json, &with_lone_surrogate("\u{feff}[{\"id\":\"", "\"}]"), "the text is not UTF-8"),
+        (Csv, &half_a_character, "line 3: the text is not UTF-8"),
+        (Csv, b"\x89PNG\r\n\x1a\n", "Portable Network Graphics"),
         (Csv, b"PK\x03\x04\x14\0\0\0", "ZIP"),
         (Json, b"PAR1\x15\x04\x15\0", "Parquet"),
         (Json, b"id,note\n1,a", "--format csv"),
