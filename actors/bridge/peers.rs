@@ -97,7 +97,9 @@ impl Peers {
         let link = self.link(node).ok_or(CallError::Unreachable { peer: node })?;
         let body: Bytes = link.call(M::KIND, encode_as(M::KIND, &message), wait).await?;
         // This node would store or pass on a layout or a member without the fields that it does not know.
-        let reply = if const { matches!(M::KIND.entry(), Some(TableEntry { sender: Sender::Node, .. })) } {
+        let reply = if const {
+            matches!(M::KIND.entry(), Some(TableEntry { sender: Sender::Node, .. })) && M::KIND.has_named_fields()
+        } {
             decode_exact(M::KIND, &body)
         } else {
             decode(M::KIND, &body)
