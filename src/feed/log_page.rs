@@ -43,8 +43,7 @@ impl LogPage {
                 continue;
             }
             let decoded = block::read(log_index, last, block, |entry| {
-                // A time of zero is unknown.
-                let predates_watch = entry.time != 0 && Some(entry.time) < ignores_before;
+                let predates_watch = entry.predates(ignores_before);
                 if entry.time != 0 && !predates_watch {
                     ignores_before = None;
                 }
@@ -130,13 +129,9 @@ impl LogPage {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::feed::messages::LogEnd;
-    use crate::version::LogId;
-
-    fn reply(scope: &Scope, log: LogEnd, blocks: Vec<(u32, u64, Bytes)>) -> Changes {
-        Changes {
+impl Changes {
+    pub(super) fn example(scope: &Scope, log: super::messages::LogEnd, blocks: Vec<(u32, u64, Bytes)>) -> Self {
+        Self {
             view: scope.ring.layout().view(),
             lacking: Vec::new(),
             time: 106,
@@ -150,6 +145,13 @@ mod tests {
             records: Vec::new(),
         }
     }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::feed::messages::LogEnd;
+    use crate::version::LogId;
 
     /// Whether a cursor with the horizon 85 survives that the next block of a log, written at `time`, is trimmed.
     fn survives_trim(time: u32) -> bool {
@@ -160,7 +162,7 @@ mod tests {
         cursor.horizon = 85;
         cursor.advance(&log, 300, 95);
         let blocks = vec![(0, 600, Bytes::copy_from_slice(&time.to_be_bytes()))];
-        LogPage::of(reply(&scope, log, blocks), &scope, &cursor).is_ok()
+        LogPage::of(Changes::example(&scope, log, blocks), &scope, &cursor).is_ok()
     }
 
     /// The times of the entries that a watch from the time 50 takes from each reply of a member that has missed its start.
@@ -177,7 +179,9 @@ mod tests {
                 blocks.push((0, last, block.into()));
             }
             let log = LogEnd { id: LogId(7), complete: last, last };
-            let page = LogPage::of(Changes { is_whole: false, ..reply(&scope, log, blocks) }, &scope, &cursor).unwrap();
+            let page =
+                LogPage::of(Changes { is_whole: false, ..Changes::example(&scope, log, blocks) }, &scope, &cursor)
+                    .unwrap();
             page.advance(&mut cursor, page.entries.len(), 60);
             // The member misses a page.
             cursor.prune(&Default::default(), 3);

@@ -240,7 +240,8 @@ impl Excerpts<'_> {
         let mut is_full = false;
         while let Some(log) = merge.next_log(&page.cursor, allows_duplicates) {
             let entry = &log.unread()[0];
-            let is_reported = page.cursor.covers(entry.arrival);
+            // An entry with such a time is from clocks that were behind, and its original may have been ignored.
+            let is_reported = page.cursor.covers(entry.arrival) && !entry.predates(cursor.ignores_before);
             if !is_reported && !page.add(log.member, entry, limit) {
                 is_full = true;
                 break;
@@ -290,5 +291,43 @@ impl Excerpts<'_> {
             }
         }
         cursor.prune(&newest, self.scope.ring.layout().members().len());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::feed::block::EntryPosition;
+    use crate::feed::messages::{Changes, LogEnd};
+    use crate::version::FeedDot;
+
+    /// The keys of a page of a watch from the time 50. Member 1 has missed its start, and its first entry was ignored.
+    /// Member 2 has a copy of that entry with this time.
+    fn keys_with_a_copy_at(time: u32) -> Vec<Bytes> {
+        let scope = Scope::example(3);
+        let original = FeedDot { log: LogId(1), position: 1, ..FeedDot::default() };
+        let copy = Entry {
+            at: EntryPosition { log_index: 0, position: 1 },
+            time,
+            key: "k".into(),
+            arrival: Arrival::Pushed(original),
+            has_expired: false,
+            outline: Bytes::new(),
+        };
+        let mut by_member = BTreeMap::new();
+        for (member, entries) in [(1, Vec::new()), (2, vec![copy])] {
+            let reply = Changes::example(&scope, LogEnd { id: LogId(member), complete: 256, last: 256 }, Vec::new());
+            by_member.insert(NodeId(member), LogPage { reply, entries, ends_before_start: false });
+        }
+        let mut cursor = Cursor::new(&scope, 1, 50);
+        (cursor.ignores_before, cursor.horizon) = (Some(50), 50);
+        let excerpts = Excerpts { scope: &scope, by_member, ranking: Arc::default(), now: 60, grace: 0 };
+        excerpts.page(&cursor, 10, false).changed.into_iter().map(|changed| changed.key).collect()
+    }
+
+    #[test]
+    fn a_watch_from_now_reports_a_copy_whose_original_was_ignored_for_its_wrong_time() {
+        assert_eq!(keys_with_a_copy_at(10), ["k"]);
+        assert!(keys_with_a_copy_at(55).is_empty());
     }
 }
