@@ -258,6 +258,8 @@ planted_bugs! {
     IgnoreTheInvocationId,
     /// An SDK's retry runs although the item may have evicted the dedup entry of the first attempt.
     RunAForgottenRetry,
+    /// After a jump of all clocks, an item takes the dedup entries from before the jump for old.
+    AgeEntriesByAJumpedClock,
     /// A read of a global index returns the item of a stale entry.
     TrustAnIndexEntry,
     /// The indexer writes no missing entry.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Supervised};
-use cartwheel::consensus::cdc::{ClockFalls, ClockSteps};
+use cartwheel::consensus::cdc::{ClockFalls, ClockSteps, retention_time};
 use cartwheel::gossip::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::gossip::messages::clock::{ClockQuery, ClockReading};
 use cartwheel::node::NodeId;
@@ -156,6 +156,11 @@ impl ClusterClock {
             falls.note(self.clock.now(), time, ClockSteps::tolerance_ms(max_offset));
         }
         falls.recent()
+    }
+
+    /// See [`retention_time`].
+    pub fn retention_time(&self, retention: Duration) -> Option<WallTime> {
+        retention_time(Option::as_ref(&self.offsets.read())?, retention, (self.clock.now(), self.clock.wall()))
     }
 
     /// How long ago a message was sent, by the cluster time.

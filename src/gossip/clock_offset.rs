@@ -25,6 +25,8 @@ const VERIFIED_INTERVAL: Duration = Duration::from_secs(3);
 const UNVERIFIED_INTERVAL: Duration = Duration::from_millis(500);
 /// The fewest peers of a sample that confirm a verified time.
 const CONFIRMATIONS_MIN: usize = 3;
+/// How long a node tells those that start of a jump: longer than the default window of retries.
+const JUMPS_TOLD_FOR: Duration = Duration::from_secs(600);
 /// Two clocks that are read one after the other, in whole milliseconds, may seem to differ by this much.
 pub(crate) const ROUNDING_MS: u64 = 5;
 
@@ -141,19 +143,29 @@ impl ClockOffsets {
     fn note_jumps(&mut self, readings: &BTreeMap<NodeId, ClockExchange>, now: Moment, time: WallTime) {
         if let Some(unjumped) = readings.values().filter_map(|reading| reading.unjumped).min() {
             self.jumps.begin_at(now, unjumped);
+        } else if readings.values().all(|reading| reading.verified.is_none()) {
+            // All nodes are starting, and none can tell their downtime from a jump of any length.
+            self.jumps.begin_at(now, WallTime(0));
         }
         self.jumps.note(now, time, self.limit);
     }
 
     /// The cluster time without its recent jumps ahead, if the wall clock is ahead of that by more than the limit.
     pub fn unjumped_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
-        let time = self.jumps.unjumped(now)?;
-        (wall.0.saturating_sub(time.0) > self.limit.as_millis() as u64).then_some(time)
+        self.time_before_jumps(JUMPS_TOLD_FOR, now, wall)
     }
 
-    /// The lowest cluster time of the last `span`, which is more than `span` ago if the time has jumped ahead meanwhile.
-    pub fn time_before(&self, span: Duration, now: Moment, wall: WallTime) -> WallTime {
-        self.jumps.time_before(span, now, self.cluster_time(now, wall))
+    /// The cluster time without the jumps ahead of the last `span`; `None` unless `time` is ahead of that by more than the
+    /// limit.
+    pub fn time_before_jumps(&self, span: Duration, now: Moment, time: WallTime) -> Option<WallTime> {
+        let before = self.jumps.without_jumps(span, now)?;
+        (time.0.saturating_sub(before.0) > self.limit.as_millis() as u64).then_some(before)
+    }
+
+    /// The cluster time without the jumps ahead of the last `span`; `None` until this node has run for that long, since
+    /// its peers tell it only of recent jumps.
+    pub fn steady_time(&self, span: Duration, now: Moment) -> Option<WallTime> {
+        self.jumps.without_jumps(span, now).filter(|_| self.jumps.has_watched_for(span, now))
     }
 
     /// Whether a sample of the members confirms the time that a majority has verified, so that no round with all members
@@ -431,6 +443,21 @@ mod tests {
         assert_eq!(passed(&[(0, None)]), Some(0));
         assert_eq!(passed(&[(HOURS, None)]), Some(0));
         assert_eq!(passed(&[(-HOURS, None)]), Some(-HOURS));
+    }
+
+    #[test]
+    fn the_start_of_all_nodes_counts_as_a_jump_and_that_of_one_does_not() {
+        let (span, now, time) = (Duration::from_secs(180), at_ms(2000), WallTime(NOON + 1000));
+        let all = peers(&[0, 0], 0);
+        assert_eq!(all.time_before_jumps(span, now, time), Some(WallTime(0)));
+        assert_eq!(all.unjumped_time(now, time), Some(WallTime(0)));
+        assert_eq!(all.time_before_jumps(span, at_ms(183_000), WallTime(NOON + 182_000)), None);
+
+        let mut one = ClockOffsets::unverified(LIMIT);
+        round(&mut one, 3, &[(0, Some(0)), (0, None)], 0);
+        assert_eq!(one.time_before_jumps(span, now, time), None);
+        assert_eq!(one.steady_time(span, at_ms(181_000)), None);
+        assert_eq!(one.steady_time(span, at_ms(182_000)), Some(WallTime(NOON + 181_000)));
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use crate::cases::dynamodb::{
     disabled_time_to_live, indexer_with_a_hung_disk, lagging_index, large_outcomes, late_removals, moves_behind_a_page,
-    paused_indexer, retries, retry_after_a_native_write, retry_at_a_node_with_the_deleted_table, rolling_restart,
-    token_after_a_truncation, writes_without_entries,
+    paused_indexer, retries, retries_after_a_jump, retry_after_a_native_write, retry_at_a_node_with_the_deleted_table,
+    rolling_restart, token_after_a_truncation, writes_without_entries,
 };
 use crate::seeds::assert_clean;
 
@@ -15,6 +15,11 @@ fn a_retry_on_a_hot_item_runs_exactly_once_after_a_failover_and_never_twice() {
 #[test]
 fn a_retry_on_a_hot_item_gets_its_outcome_after_a_rolling_restart() {
     assert_clean(rolling_restart);
+}
+
+#[test]
+fn a_retry_runs_at_most_once_after_all_clocks_have_jumped_while_all_nodes_were_down() {
+    assert_clean(retries_after_a_jump);
 }
 
 #[test]

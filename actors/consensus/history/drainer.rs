@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, Lag, Search, SteadyTime};
+use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, Lag, Search};
 use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_PATIENCE;
 use cartwheel::message::client::{BucketChange, BucketEdit, LaggingHistory, RequestError};
@@ -242,13 +242,12 @@ impl Drain<'_> {
     }
 
     async fn retain(&self) {
-        let mut steady = SteadyTime::default();
         // A temporary history is deleted as a whole.
         if self.passes.source().is_ok_and(|source| source.has_temporary_history()) {
             return;
         }
         loop {
-            if let Err(error) = self.drop_expired(&mut steady).await {
+            if let Err(error) = self.drop_expired().await {
                 let history = &self.passes.log.bucket.name;
                 tracing::debug!(history, %error, "a drainer has left old segments for later");
             }
@@ -259,12 +258,11 @@ impl Drain<'_> {
 
     /// Deletes the segments that the previous step has dropped, and drops those whose retention has ended (rule 5). Purges
     /// a deleted bucket at the end of its retention.
-    async fn drop_expired(&self, steady: &mut SteadyTime) -> Result<(), RequestError> {
+    async fn drop_expired(&self) -> Result<(), RequestError> {
         let (source, log) = (self.passes.source()?, &self.passes.log);
-        let verified = log.node.cluster_clock.verified().ok_or(RequestError::TimeUnverified)?;
         // Nothing has expired before the time has been steady for a while (rule 24).
         let now =
-            steady.note(log.node.now(), verified, Duration::from_millis(source.history_ms)).unwrap_or(WallTime(0));
+            log.node.cluster_clock.retention_time(Duration::from_millis(source.history_ms)).unwrap_or(WallTime(0));
         if source.kept_until().is_some_and(|until| until < now) {
             let purge = BucketChange {
                 name: source.name.clone(),

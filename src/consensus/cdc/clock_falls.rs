@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::gossip::clock_jumps::Reading;
 use crate::time::{Moment, WallTime};
 
 /// How long a jump ahead must last before a fall from it counts: otherwise the fall only corrects the jump.
@@ -10,16 +11,6 @@ const PROBATION: Duration = Duration::from_secs(600);
 
 /// How long a node tries to store a fall in the histories.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
-
-/// A reading of the cluster time.
-#[derive(Clone, Copy, Debug)]
-struct Reading(Moment, WallTime);
-
-impl Reading {
-    fn advanced_to(self, now: Moment) -> u64 {
-        self.1.0.saturating_add(now.since(self.0).as_millis() as u64)
-    }
-}
 
 #[derive(Debug, Default)]
 pub struct ClockFalls {

@@ -1,12 +1,13 @@
 //! What a history does about a cluster time that jumps, as when all clocks follow a wrong time server (HISTORY.md,
 //! rules 23 and 24).
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
+use crate::gossip::clock_jumps::JUMPS_KEPT_FOR;
+use crate::gossip::clock_offset::ClockOffsets;
 use crate::message::client::{Got, RequestError};
 use crate::message::{decode_value, encode};
 use crate::time::{Moment, WallTime};
@@ -16,9 +17,6 @@ pub const CLOCK_STEPS_KEY: Bytes = Bytes::from_static(b"clock-steps");
 
 /// With more ranges, the oldest two are joined.
 const RANGES_MAX: usize = 64;
-
-/// The longest time for which the retention distrusts a jump of the clocks.
-const PROBATION_MAX: Duration = Duration::from_secs(3600);
 
 /// The ranges of time in which a timestamp does not tell when its change was made, since the clocks were set back. They
 /// are in order, and exclude their bounds.
@@ -69,30 +67,14 @@ impl ClockSteps {
     }
 }
 
-/// The time by which the retention deletes: the cluster time, without the jumps ahead that have not lasted yet.
-#[derive(Debug, Default)]
-pub struct SteadyTime {
-    readings: VecDeque<(Moment, WallTime)>,
-}
-
-impl SteadyTime {
-    /// Takes a reading of the verified time. Returns `None` until the readings span the probation, which is a quarter of
-    /// the retention, and at most an hour.
-    pub fn note(&mut self, now: Moment, time: WallTime, retention: Duration) -> Option<WallTime> {
-        if failpoints::is_planted(PlantedBug::PurgeByAJumpedClock) {
-            return Some(time);
-        }
-        let is_old = |(then, _): &(Moment, WallTime)| now.since(*then) >= PROBATION_MAX.min(retention / 4);
-        self.readings.push_back((now, time));
-        while self.readings.get(1).is_some_and(is_old) {
-            self.readings.pop_front();
-        }
-        if !self.readings.front().is_some_and(is_old) {
-            return None;
-        }
-        let advanced = |(then, time): &(Moment, WallTime)| time.0.saturating_add(now.since(*then).as_millis() as u64);
-        self.readings.iter().map(advanced).min().map(WallTime)
+/// The time by which the retention deletes: the cluster time, without the jumps ahead that have not lasted for a quarter
+/// of the retention, or an hour. `None` until the node has run for that long.
+pub fn retention_time(clocks: &ClockOffsets, retention: Duration, (now, wall): (Moment, WallTime)) -> Option<WallTime> {
+    let verified = clocks.verified_time(now, wall)?;
+    if failpoints::is_planted(PlantedBug::PurgeByAJumpedClock) {
+        return Some(verified);
     }
+    Some(verified.min(clocks.steady_time(JUMPS_KEPT_FOR.min(retention / 4), now)?))
 }
 
 #[cfg(test)]
@@ -116,14 +98,15 @@ mod tests {
 
     #[test]
     fn the_retention_follows_a_jump_ahead_only_after_it_has_lasted() {
-        let mut steady = SteadyTime::default();
+        let (mut clocks, own) = (ClockOffsets::new(Duration::from_millis(500)), crate::node::NodeId(1));
         let mut at = |seconds: u64, ahead: u64| {
-            let now = Moment::default().after(Duration::from_secs(seconds));
-            steady.note(now, WallTime(1_000 * (seconds + ahead)), Duration::from_secs(400)).map(|time| time.0 / 1_000)
+            let now = (Moment::default().after(Duration::from_secs(seconds)), WallTime(1_000 * (seconds + ahead)));
+            clocks.round_ended(own, &[own], Default::default(), now);
+            retention_time(&clocks, Duration::from_secs(400), now).map(|time| time.0 / 1_000)
         };
         assert_eq!([at(0, 0), at(50, 0), at(100, 0)], [None, None, Some(100)]);
         assert_eq!([at(150, 3_600), at(200, 0)], [Some(150), Some(200)]);
-        assert_eq!([at(250, 3_600), at(300, 3_600), at(350, 3_600)], [Some(250), Some(300), Some(3_950)]);
+        assert_eq!([at(250, 3_600), at(300, 3_600), at(351, 3_600)], [Some(250), Some(300), Some(3_951)]);
         assert_eq!(at(400, 0), Some(400));
     }
 }

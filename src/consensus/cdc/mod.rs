@@ -15,7 +15,7 @@ mod segment;
 mod tests;
 
 pub use clock_falls::ClockFalls;
-pub use clock_steps::{CLOCK_STEPS_KEY, ClockSteps, SteadyTime};
+pub use clock_steps::{CLOCK_STEPS_KEY, ClockSteps, retention_time};
 pub use drainer::{Drainer, Lag};
 pub use reader::{HistoryCursor, Reader};
 pub use segment::{Beginning, CONTROL_KEY, Control, FIRST_SEGMENT, Search, Segment, segment_key};

@@ -214,7 +214,7 @@ impl Register {
 
     /// Looks up the retries of a proposal whose dedup entries or outcomes may be evicted.
     pub(crate) fn recall(&mut self, key: &StoredKey, histories: &mut DedupHistories, proposal: &Proposal) {
-        histories.recall(key, &mut self.entries, &proposal.operations);
+        histories.recall(key, &mut self.entries, &proposal.operations, &proposal.dedup);
     }
 
     /// Moves the outcomes that a batch has evicted into the cache, and returns those for the batch's Accept.
@@ -321,7 +321,7 @@ impl Register {
                 if let Some(intent) = self.blocking_intent(operation.is_write(), proposal.time) {
                     return Ok(Outcome::blocked(&intent.owner));
                 }
-                self.check(operation, proposal.time)?;
+                self.check(operation, proposal)?;
                 self.execute(operation, ballot, proposal)?
             }
         };
@@ -339,11 +339,11 @@ impl Register {
         Ok(outcome)
     }
 
-    fn check(&self, operation: &Operation, now: WallTime) -> Result<(), RequestError> {
-        if operation.is_write() && self.entries.may_have_evicted(operation) {
+    fn check(&self, operation: &Operation, proposal: &Proposal) -> Result<(), RequestError> {
+        if operation.is_write() && self.entries.may_have_evicted(operation, &proposal.dedup) {
             return Err(RequestError::RetryTooLate);
         }
-        if now == WallTime::UNKNOWN && operation.needs_time(self.value.as_ref()) {
+        if proposal.time == WallTime::UNKNOWN && operation.needs_time(self.value.as_ref()) {
             return Err(RequestError::TimeUnverified);
         }
         Ok(())

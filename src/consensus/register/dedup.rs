@@ -62,6 +62,8 @@ pub struct DedupPolicy {
     pub(super) recent_max: usize,
     pub(super) replies: KeptReplies,
     pub(super) form: Form,
+    /// After a jump of the clocks, the time that it would be without the jump.
+    pub(super) before_jumps: Option<WallTime>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,6 +91,7 @@ impl DedupPolicy {
             recent_max: RECENT_ENTRIES_MAX,
             replies,
             form: Form::Fixed,
+            before_jumps: None,
         }
     }
 
@@ -101,6 +104,7 @@ impl DedupPolicy {
             recent_max: RECENT_ITEM_ENTRIES_MAX,
             replies,
             form: Form::Fixed,
+            before_jumps: None,
         }
     }
 
@@ -108,6 +112,17 @@ impl DedupPolicy {
     #[must_use]
     pub fn packed(self) -> Self {
         Self { form: Form::Packed, ..self }
+    }
+
+    /// Measures ages from `time`: after a jump ahead, an entry of a second ago seems older than any retry.
+    #[must_use]
+    pub fn after_jumps_from(self, time: Option<WallTime>) -> Self {
+        Self { before_jumps: time.filter(|_| !failpoints::is_planted(PlantedBug::AgeEntriesByAJumpedClock)), ..self }
+    }
+
+    /// The time before which an entry is evicted as old.
+    fn oldest(&self, now: WallTime) -> WallTime {
+        WallTime(now.min(self.before_jumps.unwrap_or(now)).0.saturating_sub(self.age_max_ms))
     }
 }
 
@@ -190,10 +205,13 @@ impl DedupEntries {
     }
 
     /// The ids of the writes that have no entry, but may have had one that was evicted.
-    pub(super) fn ids_in_doubt(&self, operations: &[Operation]) -> BTreeSet<u64> {
+    pub(super) fn ids_in_doubt(&self, operations: &[Operation], policy: &DedupPolicy) -> BTreeSet<u64> {
         let mut ids = BTreeSet::new();
         for operation in operations {
-            if operation.is_write() && self.may_have_evicted(operation) && self.entry(short_id(operation)).is_none() {
+            if operation.is_write()
+                && self.may_have_evicted(operation, policy)
+                && self.entry(short_id(operation)).is_none()
+            {
                 ids.insert(u64::from_be_bytes(short_id(operation)));
             }
         }
@@ -280,17 +298,25 @@ impl DedupEntries {
     }
 
     /// For an operation without an entry: whether another attempt of it may have had an entry that was evicted.
-    pub(super) fn may_have_evicted(&self, operation: &Operation) -> bool {
+    pub(super) fn may_have_evicted(&self, operation: &Operation, policy: &DedupPolicy) -> bool {
+        let mut earliest = operation.earliest_stamp();
+        // A list with room has evicted only entries that were old before the jump.
+        if let Some(time) = policy.before_jumps
+            && earliest < operation.stamp
+            && self.len() >= policy.recent_max
+        {
+            earliest = earliest.min(Stamp::next(policy.oldest(time), Stamp::ZERO));
+        }
         if let Some(recalled) = &self.recalled
             && recalled.ids.contains(&u64::from_be_bytes(short_id(operation)))
-            && operation.earliest_stamp() > recalled.forgotten
+            && earliest > recalled.forgotten
         {
             return false;
         }
         let may_follow_a_retry =
             operation.stamp <= self.repeated && !failpoints::is_planted(PlantedBug::IgnoreRepeatStamp);
         (operation.is_retry || may_follow_a_retry)
-            && operation.earliest_stamp() <= self.evicted
+            && earliest <= self.evicted
             && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
     }
 
@@ -367,7 +393,7 @@ impl DedupEntries {
     /// Evicts old and surplus entries after a batch. `before` is the number of entries before the batch.
     pub(super) fn evict(&mut self, before: usize, now: WallTime, policy: &DedupPolicy) {
         self.form = policy.form;
-        let oldest = WallTime(now.0.saturating_sub(policy.age_max_ms));
+        let oldest = policy.oldest(now);
         let last = &self.entries[self.len().saturating_sub(policy.recent_max)..];
         let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= policy.recent_ms).count();
         let excess = self.excess(before, now, oldest, recent);

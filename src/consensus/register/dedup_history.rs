@@ -5,12 +5,12 @@
 //! far fewer. The entries of successive records overlap, and an owner joins them into one list without a gap. An
 //! owner that has restarted, is new, or has missed records backfills the earlier entries from another owner.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::dedup::{DedupEntries, ENTRY_LEN, Entry, Recalled, id_of, stamp, version_of};
+use super::dedup::{DedupEntries, DedupPolicy, ENTRY_LEN, Entry, Recalled, id_of, stamp, version_of};
 use super::operation::Operation;
 use super::outcome_cache::OutcomeCache;
 use crate::consensus::messages::register::{DedupHistoryPage, DedupHistoryPull};
@@ -86,13 +86,19 @@ impl DedupHistories {
     }
 
     /// Restores to `record` the evicted entries and outcomes that the retries among `operations` need.
-    pub(super) fn recall(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
-        self.recall_entries(key, record, operations);
+    pub(super) fn recall(
+        &mut self,
+        key: &StoredKey,
+        record: &mut DedupEntries,
+        operations: &[Operation],
+        policy: &DedupPolicy,
+    ) {
+        let wanted = record.ids_in_doubt(operations, policy);
+        self.recall_entries(key, record, wanted);
         record.recall_outcomes(operations, |entry| self.outcomes.recall(key, entry));
     }
 
-    fn recall_entries(&mut self, key: &StoredKey, record: &mut DedupEntries, operations: &[Operation]) {
-        let wanted = record.ids_in_doubt(operations);
+    fn recall_entries(&mut self, key: &StoredKey, record: &mut DedupEntries, wanted: BTreeSet<u64>) {
         if wanted.is_empty() {
             return;
         }
@@ -255,10 +261,11 @@ mod tests {
 
     fn retry(id: u64, record: &DedupEntries, owner: &mut DedupHistories) -> Retry {
         let mut record = record.clone();
-        owner.recall(&key(), &mut record, &[retry_of(id)]);
+        let policy = DedupPolicy::of_items(60_000);
+        owner.recall(&key(), &mut record, &[retry_of(id)], &policy);
         match record.find(&retry_of(id), KeptReplies::OfAllEntries) {
             Some(_) => Retry::IsAnswered,
-            None if record.may_have_evicted(&retry_of(id)) => Retry::IsRefused,
+            None if record.may_have_evicted(&retry_of(id), &policy) => Retry::IsRefused,
             None => Retry::Runs,
         }
     }

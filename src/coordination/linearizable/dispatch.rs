@@ -210,13 +210,8 @@ impl<C> Proposer<'_, C> {
             let cause = "its program lacks the rules of DynamoDB tables".to_owned();
             return Err(RequestError::NotServing { node: self.machine.node, cause });
         };
-        let (window_ms, wall) = (retry_window_ms(self.machine.options.attempt_age_max), self.wall_time());
-        // After a jump of all clocks, a first attempt of a second ago may seem to be older than the window.
-        let retries_since = match Option::as_ref(&self.machine.clocks) {
-            Some(clocks) => clocks.time_before(Duration::from_millis(window_ms), self.now, wall),
-            None => WallTime(wall.0.saturating_sub(window_ms)),
-        };
-        Ok(Table { port, target, now: self.cluster_time(), retries_since })
+        let retry_window_ms = retry_window_ms(self.machine.options.attempt_age_max);
+        Ok(Table { port, target, now: self.cluster_time(), retry_window_ms })
     }
 
     /// Proposes a request if this node is its key's proposer, and otherwise forwards it to the proposer. The request

@@ -236,19 +236,22 @@ impl<C> Proposer<'_, C> {
             history: policy.history_number,
             history_use: if policy.has_history() { HistoryUse::Lasting } else { HistoryUse::Temporary },
         };
+        let clocks = Option::as_ref(&self.machine.clocks);
         if target.bucket.holds_transactions() {
-            let now = self.now;
-            let steady_for = self.state().steady_time.observe(now, time, proposal.skew_ms);
-            proposal.renews_expiry =
-                steady_for < TRANSACTION_OUTCOME_KEPT && !failpoints::is_planted(PlantedBug::ExpireOutcomesAfterAJump);
+            let steady = clocks.and_then(|clocks| clocks.steady_time(TRANSACTION_OUTCOME_KEPT, self.now));
+            let is_steady = steady.is_some_and(|steady| time.0 <= steady.0.saturating_add(proposal.skew_ms));
+            proposal.renews_expiry = !is_steady && !failpoints::is_planted(PlantedBug::ExpireOutcomesAfterAJump);
         }
         if target.bucket.table.is_some() {
             // The target of a busy key passes from batch to batch, and so may have an old schema.
             let bucket = self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket);
             proposal.table = Port::of(bucket, self.machine.ports.tables.as_ref());
             // Keep entries for `skew_ms` longer, so that evicting an old entry never refuses a retry within the window.
-            proposal.dedup =
-                DedupPolicy::of_items(retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms);
+            let window_ms = retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms;
+            let before_jumps = clocks.and_then(|clocks| {
+                clocks.time_before_jumps(Duration::from_millis(window_ms), self.now, self.cluster_time())
+            });
+            proposal.dedup = DedupPolicy::of_items(window_ms).after_jumps_from(before_jumps);
             if self.machine.ring.active_version() >= crate::message::hello::VERSION_OF_2_0 {
                 proposal.dedup = proposal.dedup.packed();
             }

@@ -13,7 +13,7 @@ use super::poll::Poll;
 use super::request::Request;
 use crate::consensus::messages::register::AcceptReason;
 use crate::consensus::messages::transaction::IntentOwner;
-use crate::consensus::register::{LeaseClock, Outcome, Round, Stage, SteadyTime};
+use crate::consensus::register::{LeaseClock, Outcome, Round, Stage};
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
 use crate::node::{NodeId, OperationId, ShardId};
@@ -42,8 +42,6 @@ pub(in crate::coordination) struct Linearizable<C> {
     /// The last reading of the wall clock, and when the reading was taken.
     pub(super) wall: WallTime,
     pub(super) wall_read_at: Moment,
-    /// Detects clock jumps. Only the batches of transaction records update `steady_time`.
-    pub(super) steady_time: SteadyTime,
 }
 
 impl<C> Linearizable<C> {
@@ -61,7 +59,6 @@ impl<C> Linearizable<C> {
             requests: 0,
             wall: WallTime::default(),
             wall_read_at: Moment::default(),
-            steady_time: SteadyTime::default(),
         }
     }
 

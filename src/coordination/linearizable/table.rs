@@ -24,14 +24,13 @@ pub(super) struct Table<'a> {
     pub(super) port: Port,
     pub(super) target: &'a Target,
     pub(super) now: WallTime,
-    /// The cluster time at the start of the retry window.
-    pub(super) retries_since: WallTime,
+    pub(super) retry_window_ms: u64,
 }
 
 impl Table<'_> {
     /// Marks a write as an SDK's retry, whose first attempt may be as old as the retry window.
     pub(super) fn retry(&self) -> WriteUse {
-        WriteUse::Retry(self.retries_since)
+        WriteUse::Retry(WallTime(self.now.0.saturating_sub(self.retry_window_ms)))
     }
 
     pub(super) fn write(&self, body: Bytes, usage: WriteUse, request: RequestId) -> Result<Change, RequestError> {

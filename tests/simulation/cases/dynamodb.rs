@@ -7,7 +7,8 @@ use cartwheel::config::Config;
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_simulation::history::START;
 use cartwheel_simulation::{
-    ClientResult, Cluster, DYNAMODB_PORT, Failure, Fault, Sdk, Simulation, links, millis, secs, table_definition,
+    ClientResult, Cluster, DYNAMODB_PORT, Failure, Fault, MachineFault, Sdk, Simulation, links, millis, secs,
+    table_definition,
 };
 use futures::TryStreamExt;
 use futures::future::{join_all, try_join_all};
@@ -48,6 +49,36 @@ pub fn retries(seed: u64) -> Simulation {
         .at(secs(10), Fault::Kill(vec![killed]))
         .at(secs(16), Fault::Kill(vec![first, second]))
         .at(secs(17), Fault::Restart(vec![1, 2, 3]))
+}
+
+/// All clocks jump an hour ahead between calls and their retries, while all nodes are down.
+pub fn retries_after_a_jump(seed: u64) -> Simulation {
+    let mut simulation = simulation(seed, "retries after a jump of the clocks").client("alice", |cluster| async move {
+        let mut sdk = with_table(&cluster).await?;
+        let [mut calm, mut hot, mut unsent] =
+            ["calm", "hot", "calm"].map(|name| sdk.prepare("UpdateItem", &increment(name)));
+        sdk.attempt(1, &mut calm).await?;
+        sdk.attempt(1, &mut hot).await?;
+        increment_300_times(&cluster).await?;
+        cluster.until(secs(11)).await;
+        sdk.attempt(1, &mut unsent).await.err().ok_or("a killed node has replied")?;
+
+        cluster.until(secs(20)).await;
+        sdk.call("UpdateItem", &increment("calm")).await?;
+        sdk.attempt(2, &mut calm).await?;
+        sdk.attempt(2, &mut unsent).await?;
+        expect("the calm item", &get(&mut sdk, "calm").await?["hits"], &json!({"N": "3"}))?;
+        if let Err(failure) = sdk.attempt(2, &mut hot).await
+            && !failure.is("InternalServerError")
+        {
+            return Err(failure.into());
+        }
+        expect("the hot item", &get(&mut sdk, "hot").await?["hits"], &json!({"N": "301"}))
+    });
+    for node in 1..=3 {
+        simulation = simulation.at(secs(12), Fault::Machine(node, MachineFault::JumpClock(3_600_000)));
+    }
+    simulation.at(secs(10), Fault::Kill(vec![1, 2, 3])).at(secs(14), Fault::Restart(vec![1, 2, 3]))
 }
 
 /// Each owner of a hot item restarts between a call and its retry. No write follows the last restart.

@@ -113,6 +113,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::RefuseARetriedTableChange, Only(&[DynamoDb, NewestVersion])),
     (PlantedBug::ProbeWithoutPeers, In(cases::dynamodb::writes_without_entries)),
     (PlantedBug::RunAForgottenRetry, In(cases::dynamodb::retries)),
+    (PlantedBug::AgeEntriesByAJumpedClock, In(cases::dynamodb::retries_after_a_jump)),
     (PlantedBug::TrustAnIndexEntry, Only(&[DynamoDb, NewestVersion])),
     (PlantedBug::DropAMovedItem, Only(&[DynamoDb, NewestVersion])),
     (PlantedBug::RemoveAMovedEntryAtOnce, In(cases::dynamodb::moves_behind_a_page)),
