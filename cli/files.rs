@@ -5,40 +5,48 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use encoding_rs_rw::{DecodingReader, MalformedError};
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 /// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
 
-/// The text of a file or a stream in UTF-8, without its byte order mark. Reading fails at each malformed character.
+/// No UTF-8 has this byte.
+const INVALID: u8 = 0xff;
+
+/// The text of a file or a stream in UTF-8, without its byte order mark. A malformed character becomes invalid UTF-8, to
+/// be refused with its line.
 pub fn decoded(source: impl Read) -> impl BufRead {
-    BufReader::new(Decoded(DecodingReader::new(BufReader::new(source), encoding_rs::UTF_8.new_decoder())))
+    BufReader::new(Decoded { source: BufReader::new(source), decoder: Some(UTF_8.new_decoder()) })
 }
 
-struct Decoded<R>(DecodingReader<R>);
+/// The reader of `encoding_rs_io` replaces malformed UTF-16, and that of `encoding_rs_rw` waits after a short line.
+struct Decoded<R> {
+    source: R,
+    /// `None` after the end.
+    decoder: Option<Decoder>,
+}
 
 impl<R: BufRead> Read for Decoded<R> {
+    /// The `BufReader` around it passes a buffer with room for any character.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0
-            .read(buffer)
-            .map_err(|error| if MalformedError::wrapped_in(&error).is_some() { NotText.into() } else { error })
-    }
-}
-
-/// A malformed character, after which reading may go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the text is not UTF-8, nor intact UTF-16: save it as UTF-8 (\"CSV UTF-8\"), or convert it with iconv")]
-pub struct NotText;
-
-impl NotText {
-    pub fn is_cause_of(error: &io::Error) -> bool {
-        error.get_ref().is_some_and(|cause| cause.is::<Self>())
-    }
-}
-
-impl From<NotText> for io::Error {
-    fn from(cause: NotText) -> Self {
-        Self::new(io::ErrorKind::InvalidData, cause)
+        while let Some(decoder) = &mut self.decoder {
+            let (bytes, room) = (self.source.fill_buf()?, buffer.len() - 1);
+            let is_end = bytes.is_empty();
+            let (result, read, written) =
+                decoder.decode_to_utf8_without_replacement(bytes, &mut buffer[..room], is_end);
+            self.source.consume(read);
+            if let DecoderResult::Malformed(..) = result {
+                buffer[written] = INVALID;
+                return Ok(written + 1);
+            }
+            if is_end {
+                self.decoder = None;
+            }
+            if written > 0 {
+                return Ok(written);
+            }
+        }
+        Ok(0)
     }
 }
 
@@ -62,4 +70,33 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
 /// Opens or creates a file for appending, and refuses a symbolic link.
 pub fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).custom_flags(nix::libc::O_NOFOLLOW).open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn bytes_in_any_two_pieces_give_their_text_or_an_error(
+            mark in prop::sample::select(vec![&b""[..], b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"]),
+            rest in prop::collection::vec(prop::sample::select(b"a\0\xc3\xa9\xd8\xdc".to_vec()), 0..7),
+            cut: prop::sample::Index,
+        ) {
+            let bytes = [mark, &rest].concat();
+            let (first, second) = bytes.split_at(cut.index(bytes.len() + 1));
+            let (text, _, is_malformed) = UTF_8.decode(&bytes);
+            let read = io::read_to_string(decoded(first.chain(second)));
+            prop_assert_eq!(read.ok(), (!is_malformed).then(|| text.into_owned()));
+        }
+    }
+
+    #[test]
+    fn a_short_line_is_read_without_waiting_for_more() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        writer.write_all(b"a\n").unwrap();
+        assert_eq!(decoded(reader).lines().next().unwrap().unwrap(), "a");
+    }
 }

@@ -23,8 +23,7 @@ pub fn converted<R: Read + Send + 'static>(
         let ended = convert(text, &mut Output(Rc::clone(&pending)));
         let mut pending = pending.borrow_mut();
         let _ = pending.flush();
-        // The wrapping makes every error final, also one after which the reader of the text could go on.
-        let _ = pending.sender.send(ended.map(|()| Vec::new()).map_err(io::Error::other));
+        let _ = pending.sender.send(ended.map(|()| Vec::new()));
     })?;
     Ok(BufReader::new(Converted { lines: Some(lines), current: Cursor::default() }))
 }

@@ -10,7 +10,6 @@ use csv::{ByteRecord, ReaderBuilder, StringRecord};
 use super::conversion::Output;
 use super::csv_quotes::CheckedQuotes;
 use super::form::Form;
-use crate::files::NotText;
 use crate::output::readable;
 
 /// Spreadsheets write a semicolon where the comma is the decimal mark.
@@ -102,7 +101,7 @@ impl Header {
     }
 
     fn object_of(&self, row: &ByteRecord) -> io::Result<Vec<u8>> {
-        let row = StringRecord::from_byte_record(row.clone()).map_err(|_| NotText)?;
+        let row = StringRecord::from_byte_record(row.clone()).map_err(|_| not_utf_8())?;
         let named = self.columns.iter().rposition(|column| !column.name.is_empty()).map_or(0, |last| last + 1);
         let has_no_name = |at: usize| self.columns.get(at).is_none_or(|column| column.name.is_empty());
         if row.len() < named || row.len() > self.columns.len() {
@@ -152,8 +151,14 @@ fn first_row(head: &[u8], delimiter: u8) -> io::Result<StringRecord> {
     for row in reader(delimiter).from_reader(head).into_byte_records() {
         let row = row?;
         if !is_blank(&row) {
-            return Ok(StringRecord::from_byte_record(row).map_err(|_| NotText)?);
+            return StringRecord::from_byte_record(row).map_err(|_| not_utf_8());
         }
     }
     Ok(StringRecord::new())
+}
+
+fn not_utf_8() -> io::Error {
+    io::Error::other(
+        "the text is not UTF-8, nor intact UTF-16: save the file as \"CSV UTF-8\", or convert it with iconv",
+    )
 }

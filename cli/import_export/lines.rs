@@ -11,7 +11,6 @@ use super::form::RepeatedKey;
 use super::json_lines::{BadLine, Entry, FileNote, LINE_LEN_MAX};
 use super::readings::{Ended, Reading, ReadingSender};
 use super::{Form, Item, Named, Outcome, Position};
-use crate::files::NotText;
 use crate::output;
 
 const USUAL_LINE_LEN: usize = 2048;
@@ -46,7 +45,7 @@ enum Line {
 /// Result of reading a line without parsing it.
 enum RawLine {
     Whole,
-    Bad(BadLine),
+    TooLong,
     End,
 }
 
@@ -78,7 +77,7 @@ impl<R: BufRead> Lines<R> {
         loop {
             match self.raw_line(&mut line)? {
                 RawLine::End => return Ok(attributes),
-                RawLine::Bad(_) => {}
+                RawLine::TooLong => {}
                 RawLine::Whole => {
                     let note = FileNote::from_line(&line);
                     attributes.extend(note.map(|note| (note.key, note.value)));
@@ -98,7 +97,7 @@ impl<R: BufRead> Lines<R> {
                 RawLine::Whole if matches!(self.form, Form::Export) => self.has_entries = true,
                 // A later line with the same key must not replace this one.
                 RawLine::Whole => drop(self.parse(&line)),
-                RawLine::Bad(_) | RawLine::End => return Ok(false),
+                RawLine::TooLong | RawLine::End => return Ok(false),
             }
         }
         Ok(self.position() == *position)
@@ -170,7 +169,7 @@ impl<R: BufRead> Lines<R> {
             match self.raw_line(&mut line) {
                 Err(cause) => return Line::Unreadable(cause),
                 Ok(RawLine::End) => return Line::End,
-                Ok(RawLine::Bad(cause)) => return Line::Bad(cause),
+                Ok(RawLine::TooLong) => return Line::Bad(BadLine::TooLong),
                 Ok(RawLine::Whole) if line.trim_ascii().is_empty() => {}
                 Ok(RawLine::Whole) => match self.parse(&line) {
                     Line::Bad(BadLine::Missing { field: "value" }) if self.beside_tree => {}
@@ -193,34 +192,18 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Buffers nothing, since the line may have any length.
-    fn skip_rest_of_line(&mut self) -> io::Result<()> {
-        loop {
-            match self.from.skip_until(b'\n') {
-                Err(error) if NotText::is_cause_of(&error) => {}
-                skipped => return skipped.map(drop),
-            }
-        }
-    }
-
     fn raw_line(&mut self, line: &mut Vec<u8>) -> io::Result<RawLine> {
         line.clear();
         self.number += 1;
         let limit = LINE_LEN_MAX as u64 + 1;
-        let read = match self.from.by_ref().take(limit).read_until(b'\n', line) {
-            Err(error) if NotText::is_cause_of(&error) => {
-                self.skip_rest_of_line()?;
-                return Ok(RawLine::Bad(BadLine::NotText(NotText)));
-            }
-            read => read?,
-        };
-        match read {
+        match self.from.by_ref().take(limit).read_until(b'\n', line)? {
             0 => Ok(RawLine::End),
             len if len > LINE_LEN_MAX => {
+                // Skip the rest of an overlong line without buffering it, since the line may have any length.
                 if !line.ends_with(b"\n") {
-                    self.skip_rest_of_line()?;
+                    self.from.skip_until(b'\n')?;
                 }
-                Ok(RawLine::Bad(BadLine::TooLong))
+                Ok(RawLine::TooLong)
             }
             _ => {
                 let text = line.strip_suffix(b"\n").unwrap_or(line);
@@ -241,7 +224,7 @@ mod tests {
         Lines::new(text.as_bytes(), "p/".to_owned())
     }
 
-    fn all(lines: Lines<impl BufRead>) -> Vec<Reading> {
+    fn all(lines: Lines<&[u8]>) -> Vec<Reading> {
         let (mut sender, receiver) = readings(Delivery::InBatches);
         assert!(lines.read(&mut sender).is_ok() && sender.flush().is_ok());
         drop(sender);
@@ -282,13 +265,6 @@ mod tests {
         let mut rest = keyed();
         assert!(rest.skip(items[0].position.as_ref().unwrap()).unwrap());
         assert_eq!(names(&all(rest)), names(&items[1..]));
-    }
-
-    #[test]
-    fn a_line_with_malformed_text_fails_alone() {
-        let bytes = [FOUR_LINES.as_bytes(), b"\n{\"key\":\"\xe9 \xe9\"}\n{\"key\":\"d\",\"value\":\"5\"}"].concat();
-        let items = all(Lines::new(crate::files::decoded(&bytes[..]), String::new()));
-        assert_eq!(names(&items), ["a x1", "b x2", "c x1", "line 6 failed", "d x1"]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::csv_rows::Header;
 use super::form::Form;
 use super::json_document::{Document, spans_lines};
 use super::json_lines::LINE_LEN_MAX;
-use crate::files::{self, NotText};
+use crate::files;
 
 /// The most bytes that are looked at to tell what a file is.
 const HEAD_LEN_MAX: u64 = 64 * 1024;
@@ -70,12 +70,7 @@ impl SourceFile {
         }
         let signature = bytes.fill_buf()?.to_vec();
         let mut rest = files::decoded(bytes);
-        let head = match head_of(&mut rest, syntax) {
-            Err(error) if NotText::is_cause_of(&error) => {
-                return Err(other_format(&signature).unwrap_or(error));
-            }
-            head => head?,
-        };
+        let head = head_of(&mut rest, syntax)?;
         let text = Cursor::new(head.clone()).chain(rest);
         let is_binary = head.iter().any(|byte| *byte < b'\t');
         // An export may have any name, and no header begins like it.
@@ -95,7 +90,7 @@ impl SourceFile {
                 }
             },
             (Syntax::JsonLines, _) if !is_binary => Ok(Self { lines: Box::new(text), unit: "line" }),
-            _ => Err(other_format(&signature).unwrap_or_else(|| unknown_format(is_binary))),
+            _ => Err(io::Error::other(other_file(&signature, is_binary))),
         }
     }
 }
@@ -112,21 +107,21 @@ fn head_of(text: impl BufRead, syntax: Syntax) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// The error for a file whose first bytes tell its format.
-fn other_format(signature: &[u8]) -> Option<io::Error> {
-    let format = FileFormat::from_bytes(signature);
-    if format == FileFormat::ArbitraryBinaryData {
-        return None;
-    }
-    let (name, extension) = (format.name(), format.extension());
-    Some(io::Error::other(format!("its format is {name} (.{extension}): import takes CSV or JSON, plain or with gzip")))
-}
-
-fn unknown_format(is_binary: bool) -> io::Error {
-    if is_binary {
-        io::Error::other("it is binary, or UTF-16 without a byte order mark: save it as CSV or JSON in UTF-8")
-    } else {
-        io::Error::other("it does not begin as JSON, with { or [: if it is CSV, pass --format csv")
+fn other_file(signature: &[u8], is_binary: bool) -> String {
+    match FileFormat::from_bytes(signature) {
+        FileFormat::ArbitraryBinaryData if is_binary => {
+            "it is binary, or UTF-16 without a byte order mark: save it as CSV or JSON in UTF-8".to_owned()
+        }
+        FileFormat::ArbitraryBinaryData => {
+            "it does not begin as JSON, with { or [: if it is CSV, pass --format csv".to_owned()
+        }
+        format => {
+            format!(
+                "its format is {} (.{}): import takes CSV or JSON, plain or with gzip",
+                format.name(),
+                format.extension()
+            )
+        }
     }
 }
 
