@@ -166,7 +166,7 @@ mod tests {
     #[tokio::test]
     async fn an_extension_cannot_send_internal_node_messages() {
         let mut router = Router::default();
-        router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7, verified_ms: None, unjumped_ms: None }) });
+        router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7, verified_ms: None, jump: None }) });
         let own = NodeId(1);
         let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);

@@ -57,7 +57,9 @@ async fn run_backfill(node: &NodeContext, backfill: Backfill) {
             continue;
         }
         had_tables = true;
-        let oldest = WallTime(node.cluster_clock.now().0.saturating_sub(node.config.max_write_age_ms.into()));
+        // A history that lacks no entry has forgotten the time zero.
+        let oldest =
+            node.cluster_clock.time_before(Duration::from_millis(node.config.max_write_age_ms.into())).max(WallTime(1));
         let result = match backfill {
             Backfill::Outcomes => backfill_outcomes(node, oldest).await,
             Backfill::Histories => backfill_histories(node, oldest).await,

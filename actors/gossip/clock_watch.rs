@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Supervised};
 use cartwheel::consensus::cdc::{ClockFalls, ClockSteps, retention_time};
+use cartwheel::gossip::clock_jumps::RecentJump;
 use cartwheel::gossip::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::gossip::messages::clock::{ClockQuery, ClockReading};
 use cartwheel::node::NodeId;
@@ -37,13 +38,16 @@ pub struct ClockWatch {
 
 impl ClockWatch {
     /// Adds the handler that replies with this node's time.
-    pub fn routes(router: &mut Router, clock: ClusterClock) {
+    pub fn routes(router: &mut Router, clock: ClusterClock, ring: Snapshot<Ring>) {
         router.route(move |_: ClockQuery| {
             let WallTime(wall_ms) = clock.clock.wall();
             let verified_ms = clock.verified().map(|time| time.0);
-            let unjumped = Option::as_ref(&clock.offsets.read())
-                .and_then(|offsets| offsets.unjumped_time(clock.clock.now(), WallTime(wall_ms)));
-            async move { Ok(ClockReading { wall_ms, verified_ms, unjumped_ms: unjumped.map(|time| time.0) }) }
+            let jump = Option::as_ref(&clock.offsets.read())
+                .and_then(|offsets| {
+                    offsets.recent_jump(ring.read().active_version(), clock.clock.now(), WallTime(wall_ms))
+                })
+                .map(|jump| (jump.unjumped.0, jump.age.as_millis() as u64));
+            async move { Ok(ClockReading { wall_ms, verified_ms, jump }) }
         });
     }
 
@@ -97,7 +101,7 @@ impl ClockWatch {
         let asked = self.clock.now();
         let asked_wall = self.clock.wall();
         // A peer that is down is measured again in the next round.
-        let ClockReading { wall_ms, verified_ms, unjumped_ms } =
+        let ClockReading { wall_ms, verified_ms, jump } =
             self.peers.call_within(peer, ClockQuery {}, REPLY_TIMEOUT).await.ok()?;
         let exchange = ClockExchange {
             asked,
@@ -105,7 +109,10 @@ impl ClockWatch {
             answered: self.clock.now(),
             wall: WallTime(wall_ms),
             verified: verified_ms.map(WallTime),
-            unjumped: unjumped_ms.map(WallTime),
+            jump: jump.map(|(time_ms, age_ms)| RecentJump {
+                unjumped: WallTime(time_ms),
+                age: Duration::from_millis(age_ms),
+            }),
         };
         Some((peer, exchange))
     }
@@ -156,6 +163,14 @@ impl ClusterClock {
             falls.note(self.clock.now(), time, ClockSteps::tolerance_ms(max_offset));
         }
         falls.recent()
+    }
+
+    /// The cluster time of `span` ago, which is earlier than it seems if the time has jumped ahead meanwhile.
+    pub fn time_before(&self, span: Duration) -> WallTime {
+        let (time, offsets) = (self.now(), self.offsets.read());
+        let unjumped =
+            Option::as_ref(&offsets).and_then(|offsets| offsets.time_before_jumps(span, self.clock.now(), time));
+        WallTime(unjumped.unwrap_or(time).0.saturating_sub(span.as_millis() as u64))
     }
 
     /// See [`retention_time`].

@@ -99,7 +99,7 @@ impl Routes<'_> {
         self.background_routes(&mut router);
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
         self.shards.monitor.routes(node, &mut router);
-        ClockWatch::routes(&mut router, self.cluster_clock.clone());
+        ClockWatch::routes(&mut router, self.cluster_clock.clone(), self.shards.ring.clone());
         // `Services` turns a request for an extension into the extension's own message.
         let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold && entry.permission != Permission::OfExtension);
         router.check(cold.map(|entry| entry.kind))?;

@@ -17,18 +17,41 @@ impl Reading {
     }
 }
 
+/// What a node tells one that starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecentJump {
+    /// The time that it would be without the recent jumps.
+    pub unjumped: WallTime,
+    /// The age of the last of them.
+    pub age: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Jump {
+    /// The time without the jump, at the moment when this node learnt of it, and the jump's age then.
+    before: Reading,
+    age_then: Duration,
+}
+
+impl Jump {
+    fn age(&self, now: Moment) -> Duration {
+        now.since(self.before.0).saturating_add(self.age_then)
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClockJumps {
     /// The moment of the first reading, and the last reading.
     readings: Option<(Moment, Reading)>,
-    /// The time just before each jump.
-    jumps: Vec<Reading>,
+    jumps: Vec<Jump>,
 }
 
 impl ClockJumps {
-    /// Takes the time that others expect in place of a first reading.
-    pub(super) fn begin_at(&mut self, now: Moment, time: WallTime) {
-        self.readings.get_or_insert((now, Reading(now, time)));
+    /// Takes a jump from before the first reading; does nothing after it.
+    pub(super) fn begin_after(&mut self, now: Moment, RecentJump { unjumped, age }: RecentJump) {
+        if self.readings.is_none() {
+            self.jumps.push(Jump { before: Reading(now, unjumped), age_then: age });
+        }
     }
 
     /// Takes a reading, which may differ from the last one by `tolerance` without being a jump.
@@ -36,9 +59,9 @@ impl ClockJumps {
         let (_, last) = self.readings.get_or_insert((now, Reading(now, time)));
         let expected_ms = last.advanced_to(now);
         *last = Reading(now, time);
-        self.jumps.retain(|jump| now.since(jump.0) <= JUMPS_KEPT_FOR);
+        self.jumps.retain(|jump| jump.age(now) <= JUMPS_KEPT_FOR);
         if time.0.saturating_sub(expected_ms) > tolerance.as_millis() as u64 {
-            self.jumps.push(Reading(now, WallTime(expected_ms)));
+            self.jumps.push(Jump { before: Reading(now, WallTime(expected_ms)), age_then: Duration::ZERO });
         }
     }
 
@@ -47,11 +70,15 @@ impl ClockJumps {
         let (_, last) = self.readings?;
         let mut lowest_ms = last.advanced_to(now);
         for jump in &self.jumps {
-            if now.since(jump.0) <= span {
-                lowest_ms = lowest_ms.min(jump.advanced_to(now));
+            if jump.age(now) <= span {
+                lowest_ms = lowest_ms.min(jump.before.advanced_to(now));
             }
         }
         Some(WallTime(lowest_ms))
+    }
+
+    pub(super) fn age_of_last(&self, now: Moment) -> Option<Duration> {
+        self.jumps.iter().map(|jump| jump.age(now)).min()
     }
 
     /// Whether this node's own readings reach back over `span`.
@@ -67,7 +94,7 @@ mod tests {
     #[test]
     fn a_jump_ahead_counts_once_it_is_older_than_the_span_and_a_fall_at_once() {
         let (mut jumps, span) = (ClockJumps::default(), Duration::from_secs(60));
-        jumps.begin_at(Moment::default(), WallTime(1_000_000));
+        jumps.note(Moment::default(), WallTime(1_000_000), Duration::ZERO);
         // The monotonic clock, the cluster time, and the time without the jumps of a minute, in seconds.
         for (now, time, expected) in [
             (1, 4_601, 1_001),

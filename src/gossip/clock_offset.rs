@@ -11,9 +11,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::clock_jumps::ClockJumps;
+use super::clock_jumps::{ClockJumps, RecentJump};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
+use crate::message::hello::VERSION_OF_2_0;
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
@@ -41,8 +42,7 @@ pub struct ClockExchange {
     pub wall: WallTime,
     /// The peer's cluster time at the same instant, if the peer has ever had a verified time.
     pub verified: Option<WallTime>,
-    /// See [`ClockOffsets::unjumped_time`].
-    pub unjumped: Option<WallTime>,
+    pub jump: Option<RecentJump>,
 }
 
 /// The cluster time of one node.
@@ -141,18 +141,26 @@ impl ClockOffsets {
 
     /// A node that has just started learns from its peers whether the time has jumped.
     fn note_jumps(&mut self, readings: &BTreeMap<NodeId, ClockExchange>, now: Moment, time: WallTime) {
-        if let Some(unjumped) = readings.values().filter_map(|reading| reading.unjumped).min() {
-            self.jumps.begin_at(now, unjumped);
-        } else if readings.values().all(|reading| reading.verified.is_none()) {
+        for jump in readings.values().filter_map(|reading| reading.jump) {
+            self.jumps.begin_after(now, jump);
+        }
+        if readings.values().all(|reading| reading.verified.is_none()) {
             // All nodes are starting, and none can tell their downtime from a jump of any length.
-            self.jumps.begin_at(now, WallTime(0));
+            self.jumps.begin_after(now, RecentJump { unjumped: WallTime(0), age: Duration::ZERO });
         }
         self.jumps.note(now, time, self.limit);
     }
 
-    /// The cluster time without its recent jumps ahead, if the wall clock is ahead of that by more than the limit.
-    pub fn unjumped_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
-        self.time_before_jumps(JUMPS_TOLD_FOR, now, wall)
+    /// The recent jumps, with one of the wall clock that the cluster time may be about to follow.
+    pub fn recent_jump(&self, cluster_version: u16, now: Moment, wall: WallTime) -> Option<RecentJump> {
+        // A node of release 1.2 refuses a reply that has one.
+        if cluster_version < VERSION_OF_2_0 {
+            return None;
+        }
+        let unjumped = self.time_before_jumps(JUMPS_TOLD_FOR, now, wall)?;
+        let is_followed = self.time_before_jumps(Duration::ZERO, now, wall).is_none();
+        let age = self.jumps.age_of_last(now).filter(|_| is_followed).unwrap_or_default();
+        Some(RecentJump { unjumped, age })
     }
 
     /// The cluster time without the jumps ahead of the last `span`; `None` unless `time` is ahead of that by more than the
@@ -327,7 +335,7 @@ mod tests {
                     answered,
                     wall: time(*ahead),
                     verified: verified.map(time),
-                    unjumped: None,
+                    jump: None,
                 },
             )
         });
@@ -408,7 +416,7 @@ mod tests {
     fn round_after_a_suspend(offsets: &mut ClockOffsets, asked_wall: u64, peer_wall: u64) -> bool {
         let (moment, asked_wall, wall) = (at_ms(2100), WallTime(asked_wall), WallTime(peer_wall));
         let reading =
-            ClockExchange { asked: moment, asked_wall, answered: moment, wall, verified: Some(wall), unjumped: None };
+            ClockExchange { asked: moment, asked_wall, answered: moment, wall, verified: Some(wall), jump: None };
         let readings = BTreeMap::from([(NodeId(1), reading), (NodeId(2), reading)]);
         offsets.round_ended(NodeId(0), &[0, 1, 2].map(NodeId), readings, (moment, RESUMED))
     }
@@ -450,8 +458,16 @@ mod tests {
         let (span, now, time) = (Duration::from_secs(180), at_ms(2000), WallTime(NOON + 1000));
         let all = peers(&[0, 0], 0);
         assert_eq!(all.time_before_jumps(span, now, time), Some(WallTime(0)));
-        assert_eq!(all.unjumped_time(now, time), Some(WallTime(0)));
+        assert_eq!(all.recent_jump(VERSION_OF_2_0 - 1, now, time), None);
+        let told = all.recent_jump(VERSION_OF_2_0, at_ms(172_000), WallTime(NOON + 171_000)).unwrap();
+        assert_eq!(told, RecentJump { unjumped: WallTime(170_000), age: Duration::from_secs(170) });
         assert_eq!(all.time_before_jumps(span, at_ms(183_000), WallTime(NOON + 182_000)), None);
+
+        let mut later = ClockOffsets::unverified(LIMIT);
+        later.jumps.begin_after(now, told);
+        round(&mut later, 3, &[(0, Some(0)), (0, None)], 0);
+        assert_eq!(later.time_before_jumps(span, now, time), Some(told.unjumped));
+        assert_eq!(later.time_before_jumps(span, at_ms(13_000), WallTime(NOON + 12_000)), None);
 
         let mut one = ClockOffsets::unverified(LIMIT);
         round(&mut one, 3, &[(0, Some(0)), (0, None)], 0);

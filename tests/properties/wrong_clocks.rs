@@ -27,7 +27,7 @@ fn at_ms(ms: u64) -> Moment {
 fn asked(own: i64, peers: &[(i64, u64, u64)]) -> ClockOffsets {
     let readings = (1..).zip(peers).map(|(peer, (error, there, back))| {
         let exchange = ClockExchange {
-            unjumped: None,
+            jump: None,
             asked: at_ms(0),
             asked_wall: WallTime(NOON_MS.saturating_add_signed(own)),
             answered: at_ms(there + back),

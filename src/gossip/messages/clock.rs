@@ -12,7 +12,7 @@ pub struct ClockReading {
     pub wall_ms: u64,
     /// The node's cluster time; `None` if the node never had a verified time.
     pub verified_ms: Option<u64>,
-    /// The time without its recent jumps ahead, if the wall clock is ahead of that.
+    /// The time without its recent jumps ahead, and the age of the last one, in milliseconds. Needs cluster version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
-    pub unjumped_ms: Option<u64>,
+    pub jump: Option<(u64, u64)>,
 }

@@ -8,13 +8,10 @@ pub fn examples() -> Vec<Example> {
     let wall_ms = 1_800_000_000_000;
     vec![
         request("of a peer", ClockQuery {}),
-        reply::<ClockQuery>(
-            "in 2027",
-            ClockReading { wall_ms, verified_ms: Some(1_700_000_000_007), unjumped_ms: None },
-        ),
+        reply::<ClockQuery>("in 2027", ClockReading { wall_ms, verified_ms: Some(1_700_000_000_007), jump: None }),
         reply::<ClockQuery>(
             "after a jump",
-            ClockReading { wall_ms, verified_ms: None, unjumped_ms: Some(1_699_996_400_000) },
+            ClockReading { wall_ms, verified_ms: None, jump: Some((1_699_996_400_000, 9_000)) },
         ),
     ]
 }
