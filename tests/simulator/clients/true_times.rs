@@ -19,8 +19,9 @@ const BUCKET: &str = "timed";
 /// The error of a timestamp that a history takes for the skew of the clocks, and a little more.
 const TOLERANCE: Duration = millis(2_500);
 
-/// A put of the key that is its number among the puts.
+/// The only put of a key.
 struct Put {
+    key: String,
     asked: Duration,
     acknowledged: Option<Duration>,
     /// Only nodes that stay up notice clocks that fall behind, which `cases/history_restores.rs` checks.
@@ -37,7 +38,7 @@ pub(super) async fn restore_to_true_times(cluster: Cluster, until: Duration) {
     for (number, time) in times.into_iter().enumerate() {
         let Some(client) = connect(&cluster, &mut dice).await else { continue };
         let copy = format!("{BUCKET}-copy-{number}");
-        let restore = restored_keys(&cluster, &client, (&copy, time), puts.len());
+        let restore = restored_keys(&cluster, &client, (&copy, time), &puts);
         match run(&cluster, "command: restore to a true time", restore).await {
             Some(Some(has_keys)) => check(&cluster, time, &puts, &has_keys),
             Some(None) => cluster.happened("a restore that was refused for wrong clocks"),
@@ -57,12 +58,14 @@ async fn write(cluster: &Cluster, until: Duration) -> Vec<Put> {
             && client.create_bucket(policy.clone()).await.is_ok()
         {
             let asked = cluster.now();
-            let outcome = client.bucket(BUCKET).put(puts.len().to_string(), "value").await;
+            // A client that was killed has put keys too, so a count would not be unique.
+            let key = asked.as_millis().to_string();
+            let outcome = client.bucket(BUCKET).put(key.clone(), "value").await;
             // A node goes by its last verified time until it has measured the clocks again.
             let history = cluster.history.borrow();
             let behind = history.wrong_clocks.iter().filter(|clock| !clock.is_ahead).map(|clock| clock.node);
             let may_be_stamped_early = BTreeSet::from_iter(behind).len() > 1;
-            puts.push(Put { asked, acknowledged: outcome.is_ok().then(|| cluster.now()), may_be_stamped_early });
+            puts.push(Put { key, asked, acknowledged: outcome.is_ok().then(|| cluster.now()), may_be_stamped_early });
         }
         cluster.sleep(millis(dice.between(200, 1_000))).await;
     }
@@ -74,7 +77,7 @@ async fn restored_keys(
     cluster: &Cluster,
     client: &Client,
     (copy, time): (&str, Duration),
-    keys: usize,
+    puts: &[Put],
 ) -> Result<Option<Vec<bool>>, BackupError> {
     let target = Target { client, builder: &|| cluster.builder(), timeout: secs(2) };
     let options = HistoryOptions { time_ms: Some((START + time).as_millis() as u64), ..HistoryOptions::default() };
@@ -83,19 +86,19 @@ async fn restored_keys(
         restored => restored?,
     };
     let bucket = &client.bucket(copy);
-    let objects = try_join_all((0..keys).map(async |key| bucket.get(key.to_string()).await)).await?;
+    let objects = try_join_all(puts.iter().map(async |put| bucket.get(put.key.clone()).await)).await?;
     Ok(Some(objects.iter().map(|object| !object.values.is_empty()).collect()))
 }
 
 fn check(cluster: &Cluster, time: Duration, puts: &[Put], has_keys: &[bool]) {
     cluster.happened("a restore to a true time");
-    for (key, (put, has_key)) in puts.iter().zip(has_keys).enumerate() {
+    for (put, has_key) in puts.iter().zip(has_keys) {
         let is_earlier = put.acknowledged.is_some_and(|acknowledged| acknowledged + TOLERANCE < time);
         let is_later = put.asked > time + TOLERANCE && !put.may_be_stamped_early;
         if is_earlier && !has_key {
-            cluster.fail(format!("the restore to {time:?} lacks key {key}, which was put at {:?}", put.asked));
+            cluster.fail(format!("the restore to {time:?} lacks the key that was put at {:?}", put.asked));
         } else if is_later && *has_key {
-            cluster.fail(format!("the restore to {time:?} has key {key}, which was put at {:?}", put.asked));
+            cluster.fail(format!("the restore to {time:?} has the key that was put at {:?}", put.asked));
         }
     }
 }
