@@ -10,6 +10,8 @@ use encoding_rs::{Decoder, DecoderResult, UTF_8};
 /// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
 
+pub const NOT_TEXT: &str = "the text is not UTF-8, nor intact UTF-16: save the file as UTF-8 (\"CSV UTF-8\"), or get it again if it is damaged";
+
 /// No UTF-8 has this byte.
 const INVALID: u8 = 0xff;
 

@@ -102,6 +102,10 @@ impl Header {
 
     fn object_of(&self, row: &ByteRecord) -> io::Result<Vec<u8>> {
         let row = StringRecord::from_byte_record(row.clone()).map_err(|_| not_utf_8())?;
+        if row.get(0).is_some_and(|cell| cell.starts_with('\u{feff}')) {
+            // The row may be a header with other columns.
+            return Err(io::Error::other("a byte order mark begins another file here: import each file by itself"));
+        }
         let named = self.columns.iter().rposition(|column| !column.name.is_empty()).map_or(0, |last| last + 1);
         let has_no_name = |at: usize| self.columns.get(at).is_none_or(|column| column.name.is_empty());
         if row.len() < named || row.len() > self.columns.len() {
@@ -158,7 +162,5 @@ fn first_row(head: &[u8], delimiter: u8) -> io::Result<StringRecord> {
 }
 
 fn not_utf_8() -> io::Error {
-    io::Error::other(
-        "the text is not UTF-8, nor intact UTF-16: save the file as \"CSV UTF-8\", or convert it with iconv",
-    )
+    io::Error::other(crate::files::NOT_TEXT)
 }

@@ -63,6 +63,8 @@ pub enum BadLine {
     Base64 { field: &'static str, cause: base64::DecodeError },
     #[error("longer than {LINE_LEN_MAX} bytes")]
     TooLong,
+    #[error("{}", crate::files::NOT_TEXT)]
+    NotText,
     #[error("expires_ms is {0}, which looks like seconds: give milliseconds since 1970, or 0 for never")]
     Seconds(u64),
     #[error("not a line of an export: say which members make the key of a plain object, as in --key '{{id}}'")]

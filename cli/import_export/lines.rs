@@ -182,6 +182,7 @@ impl<R: BufRead> Lines<R> {
     fn parse(&mut self, line: &[u8]) -> Line {
         let (entry, repeated) = match self.form.entry_of(line) {
             Ok(parsed) => parsed,
+            Err(_) if str::from_utf8(line).is_err() => return Line::Bad(BadLine::NotText),
             Err(cause) => return Line::Bad(cause),
         };
         self.has_entries = true;
@@ -224,7 +225,7 @@ mod tests {
         Lines::new(text.as_bytes(), "p/".to_owned())
     }
 
-    fn all(lines: Lines<&[u8]>) -> Vec<Reading> {
+    fn all(lines: Lines<impl BufRead>) -> Vec<Reading> {
         let (mut sender, receiver) = readings(Delivery::InBatches);
         assert!(lines.read(&mut sender).is_ok() && sender.flush().is_ok());
         drop(sender);
@@ -265,6 +266,14 @@ mod tests {
         let mut rest = keyed();
         assert!(rest.skip(items[0].position.as_ref().unwrap()).unwrap());
         assert_eq!(names(&all(rest)), names(&items[1..]));
+    }
+
+    #[test]
+    fn a_line_with_malformed_text_fails_alone_and_names_the_encoding() {
+        let bytes = [b"{\"key\":\"\xe9\",\"value\":\"0\"}\n", FOUR_LINES.as_bytes()].concat();
+        let items = all(Lines::new(crate::files::decoded(&bytes[..]), String::new()));
+        assert_eq!(names(&items), ["line 1 failed", "a x1", "b x2", "c x1"]);
+        assert!(matches!(&items[0].item, Err(Outcome::Failed(named)) if named.reason.contains("not UTF-8")));
     }
 
     #[test]

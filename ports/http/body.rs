@@ -100,7 +100,7 @@ pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<
     response
 }
 
-pub const NOT_TEXT: &str = "the text is not UTF-8, nor intact UTF-16 with a byte order mark";
+pub const NOT_TEXT: &str = "the text is not UTF-8, nor intact UTF-16 with a byte order mark: send it as UTF-8";
 
 /// JSON as an editor may have saved it, without a byte order mark; `None` if it has a malformed character.
 pub fn decoded(json: &[u8]) -> Option<Cow<'_, str>> {

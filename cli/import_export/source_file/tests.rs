@@ -105,6 +105,7 @@ fn a_file_that_would_be_misread_gets_one_message_with_the_cause() {
         (Json, &with_lone_surrogate("\u{feff}{\"id\":1}\n{\"id\":\"", "\"}"), "line 2: "),
         (Json, &with_lone_surrogate("\u{feff}[{\"id\":\"", "\"}]"), "object 1: invalid unicode"),
         (Csv, &half_a_character, "line 3: the text is not UTF-8"),
+        (Csv, "\u{feff}id,note\n1,a\n\u{feff}2,b".as_bytes(), "line 3: a byte order mark begins another file"),
         (Csv, b"PK\x03\x04\x14\0\0\0", "ZIP"),
         (Json, b"PAR1\x15\x04\x15\0", "Parquet"),
         (Json, b"id,note\n1,a", "--format csv"),
