@@ -11,6 +11,7 @@ use cartwheel::limits::N_DEFAULT;
 use cartwheel::ring::layout::LayoutState;
 use cartwheel::store::Family;
 use cartwheel_actors::extension::Extension;
+use futures::FutureExt;
 use toml::Table;
 use turmoil::Sim;
 
@@ -53,7 +54,7 @@ pub fn run(mut simulation: Simulation) -> Report {
         sim.host(host, move || incarnations.next());
     }
     let auditor = auditor(&mut sim, &simulation, &cluster);
-    let ended = run_with_faults(&mut sim, &mut fault_injector, auditor, &simulation);
+    let ended = run_with_faults(&mut sim, &mut fault_injector, auditor, (&simulation, &cluster));
     if let Some(within) = simulation.settles_within.filter(|_| ended) {
         settle(&mut sim, &mut fault_injector, within);
     }
@@ -116,6 +117,9 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
         progress: Rc::new(Progress::new(clients)),
     }
 }
+
+/// The host that accepts the loss of a majority after two nodes have had duplicates.
+const LOSS_OPERATOR: &str = "operator-of-losses";
 
 /// The cluster as a client sees it that has a host of its own name.
 fn on(cluster: &Cluster, host: &str) -> Cluster {
@@ -268,11 +272,16 @@ fn run_with_faults(
     sim: &mut Sim<'static>,
     fault_injector: &mut FaultInjector,
     mut waiting: Option<Auditor>,
-    simulation: &Simulation,
+    (simulation, cluster): (&Simulation, &Cluster),
 ) -> bool {
+    // An auditor that does not wait accepts the losses itself.
+    let mut operator = waiting.is_some().then(|| on(cluster, LOSS_OPERATOR));
     let (at_most, mut look_at) = (simulation.at_most, None);
     while sim.elapsed() <= at_most {
         fault_injector.act(sim);
+        if let Some(operator) = operator.take_if(|_| cluster.history.borrow().duplicated.len() > 1) {
+            sim.host(LOSS_OPERATOR, move || accept_losses(operator.clone()).map(|never| match never {}));
+        }
         if fault_injector.progress.is_healed() {
             let has_hints = has_hints(fault_injector, simulation);
             fault_injector.progress.tell_of_hints(has_hints);

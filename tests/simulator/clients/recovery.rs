@@ -194,7 +194,9 @@ pub(crate) async fn accept_losses(cluster: Cluster) -> Infallible {
 fn nodes_with_lost_stores(cluster: &Cluster) -> usize {
     let history = cluster.history.borrow();
     let wiped = history.wipes.iter().map(|(_, node)| node);
-    BTreeSet::from_iter(wiped.chain(history.rolled_back.keys()).chain(&history.lost)).len()
+    // Peers accept a duplicate while the node is down, and the node's own store is an old copy from then on.
+    let outdated = history.rolled_back.keys().chain(&history.duplicated);
+    BTreeSet::from_iter(wiped.chain(outdated).chain(&history.lost)).len()
 }
 
 /// Force-removes a destroyed node. While another owner is rebuilding, a linearizable bucket needs `--accept-data-loss`.

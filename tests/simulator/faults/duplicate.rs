@@ -45,6 +45,7 @@ impl FaultInjector {
             ..first.clone()
         };
         sim.host(duplicate_name(node), move || live(environment.clone()));
+        self.history.borrow_mut().duplicated.insert(node);
         let ended = false;
         self.duplicates.push(Duplicate { node, exited_nodes, ended });
     }

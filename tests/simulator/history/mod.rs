@@ -119,6 +119,8 @@ pub struct History {
     pub lost: BTreeSet<u64>,
     /// When each node's store was last replaced by a copy.
     pub rolled_back: BTreeMap<u64, Duration>,
+    /// The nodes that have had a second process.
+    pub(crate) duplicated: BTreeSet<u64>,
     /// The time that the whole cluster has lost by going back to its snapshots.
     pub rollback: Option<Rollback>,
     /// The time of each requested erasure, with a value that was deleted before it.
