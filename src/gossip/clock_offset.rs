@@ -159,7 +159,7 @@ impl ClockOffsets {
         }
         let unjumped = self.time_before_jumps(JUMPS_TOLD_FOR, now, wall)?;
         let is_followed = self.time_before_jumps(Duration::ZERO, now, wall).is_none();
-        let age = self.jumps.age_of_last(now).filter(|_| is_followed).unwrap_or_default();
+        let age = if is_followed { self.jumps.age_of_last(now).unwrap_or_default() } else { Duration::ZERO };
         Some(RecentJump { unjumped, age })
     }
 
@@ -173,7 +173,10 @@ impl ClockOffsets {
     /// The cluster time without the jumps ahead of the last `span`; `None` until this node has run for that long, since
     /// its peers tell it only of recent jumps.
     pub fn steady_time(&self, span: Duration, now: Moment) -> Option<WallTime> {
-        self.jumps.without_jumps(span, now).filter(|_| self.jumps.has_watched_for(span, now))
+        if !self.jumps.has_watched_for(span, now) {
+            return None;
+        }
+        self.jumps.without_jumps(span, now)
     }
 
     /// Whether a sample of the members confirms the time that a majority has verified, so that no round with all members

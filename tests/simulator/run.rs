@@ -279,7 +279,10 @@ fn run_with_faults(
     let (at_most, mut look_at) = (simulation.at_most, None);
     while sim.elapsed() <= at_most {
         fault_injector.act(sim);
-        if let Some(operator) = operator.take_if(|_| cluster.history.borrow().duplicated.len() > 1) {
+        let duplicates = cluster.history.borrow().duplicated.len();
+        if duplicates > 1
+            && let Some(operator) = operator.take()
+        {
             sim.host(LOSS_OPERATOR, move || accept_losses(operator.clone()).map(|never| match never {}));
         }
         if fault_injector.progress.is_healed() {

@@ -117,7 +117,10 @@ impl DedupPolicy {
     /// Measures ages from `time`: after a jump ahead, an entry of a second ago seems older than any retry.
     #[must_use]
     pub fn after_jumps_from(self, time: Option<WallTime>) -> Self {
-        Self { before_jumps: time.filter(|_| !failpoints::is_planted(PlantedBug::AgeEntriesByAJumpedClock)), ..self }
+        if failpoints::is_planted(PlantedBug::AgeEntriesByAJumpedClock) {
+            return self;
+        }
+        Self { before_jumps: time, ..self }
     }
 
     /// The time before which an entry is evicted as old.
