@@ -380,6 +380,8 @@ planted_bugs! {
     CloseBelowTheNewestChange,
     /// A history does not notice that the clocks were set back.
     OverlookAClockStep,
+    /// A node that starts does not compare the cluster time with the one that it has saved.
+    ForgetTheTimeAtAStart,
     /// A temporary history begins without the outboxes and intents from before its first cursor.
     BeginWithoutDueKeys,
     /// A load replaces a bucket that it has found empty only before the seal.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use cartwheel::cluster::UnsupportedCluster;
+use cartwheel::consensus::cdc::{ClockFalls, SavedTime};
 use cartwheel::gossip::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
 use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::EXTENSION_REQUESTS_MAX;
@@ -32,7 +33,7 @@ use crate::gossip::{ClusterClock, GossipActor, Members, MonitorActor, MonitorHan
 use crate::hints::HintStoreActor;
 use crate::replica::{LargeRecordMap, ReplicaActor};
 use crate::ring::{RingActor, StoreRefusal, first_ring};
-use crate::runtime::{ClientMemory, Mailbox, NodeLog, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::runtime::{ClientMemory, Mailbox, NodeLog, SharedStats, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::{Gateway, NodeStatsSources, Services};
 use crate::shard::{BucketMeter, PeerStates, RequestLog, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
@@ -300,6 +301,7 @@ fn background(
 ) -> Result<Arc<NodeContext>, StoreError> {
     let (node, config) = (options.config.node.id, options.config.repair.clone());
     let quota = HintQuota::new(config.hint_bounds(), &HintCounts::default(), options.shards);
+    let saved_time = read_metadata(&*options.runtime.store, SavedTime::KEY, "saved time", SavedTime::parse)?;
     Ok(Arc::new(NodeContext {
         node,
         config,
@@ -317,7 +319,7 @@ fn background(
         cluster_clock: ClusterClock {
             clock: Arc::clone(&options.runtime.clock),
             offsets: Snapshot::new(None),
-            falls: Arc::default(),
+            falls: Arc::new(SharedStats::new(ClockFalls::after_start(saved_time))),
         },
         log: Arc::new(NodeLog::open(&*options.runtime.store, incarnation)?),
     }))

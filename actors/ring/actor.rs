@@ -13,6 +13,7 @@ use cartwheel::anti_entropy::transfer::{Completeness, StoreState};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{ChangeVote, EpochVote, VOTE_KEY, Voter};
 use cartwheel::config::Config;
+use cartwheel::consensus::cdc::SavedTime;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gossip::membership::MemberList;
 use cartwheel::limits::N_DEFAULT;
@@ -123,6 +124,15 @@ impl RingActor {
         let (shard, durability) = (RING_SHARD, Durability::Synced);
         self.store.submit(Submission { shard, ticket, batch, durability });
         outcome(self.node, saved)
+    }
+
+    fn save_unawaited(&mut self, what: &'static str, key: &'static [u8], value: Bytes, context: &mut Context<Self>) {
+        let saved = wrap_future(self.save(Bytes::from_static(key), value)).map(move |saved, _: &mut Self, _| {
+            if let Err(error) = saved {
+                tracing::warn!(%error, "could not save {what}");
+            }
+        });
+        context.spawn(saved);
     }
 }
 
@@ -260,13 +270,20 @@ impl Handler<SaveMembers> for RingActor {
     type Result = ();
 
     fn handle(&mut self, SaveMembers(members): SaveMembers, context: &mut Self::Context) {
-        let saved = self.save(Bytes::from_static(MemberList::KEY), members);
-        let saved = wrap_future(saved).map(|saved, _: &mut Self, _| {
-            if let Err(error) = saved {
-                tracing::warn!(%error, "could not save the list of members");
-            }
-        });
-        context.spawn(saved);
+        self.save_unawaited("the list of members", MemberList::KEY, members, context);
+    }
+}
+
+/// Saves the cluster time, so that the node notices a fall across its restart.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct SaveTime(pub SavedTime);
+
+impl Handler<SaveTime> for RingActor {
+    type Result = ();
+
+    fn handle(&mut self, SaveTime(time): SaveTime, context: &mut Self::Context) {
+        self.save_unawaited("the time", SavedTime::KEY, time.to_bytes(), context);
     }
 }
 

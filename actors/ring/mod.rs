@@ -7,7 +7,7 @@ pub(crate) mod refused_store;
 
 pub use actor::FollowChosen;
 pub use actor::first_ring;
-pub use actor::{Follow, RingActor, SaveStoreState};
+pub use actor::{Follow, RingActor, SaveStoreState, SaveTime};
 pub use layout_transfer::{layout_routes, push_layout};
 pub use proposer::{Proposer, VOTE_TIMEOUT};
 pub use refused_store::{StoreRefusal, reason_of_refusal};

@@ -12,14 +12,14 @@ use cartwheel::consensus::cdc::{CONTROL_KEY, Control, Drainer, Lag, Search};
 use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_PATIENCE;
 use cartwheel::message::client::{BucketChange, BucketEdit, LaggingHistory, RequestError};
-use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable, join, join_all, join3};
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::log::Log;
+use super::clock_falls::store_clock_falls;
+use super::log::{Log, histories};
 use super::pass::Passes;
 use crate::background::NodeContext;
 use crate::feed::Watches;
@@ -43,9 +43,6 @@ const RETENTION_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// The most segments that one step of the retention drops: more than a log writes between two steps.
 const DROPS_MAX: u64 = 16 * 1024;
-
-/// The histories that get a fall of the cluster time at once: all must have it before the node forgets the next one.
-const FALLS_AT_ONCE: usize = 64;
 
 /// The lag from which `health` names a history, and the most histories that it names for one node.
 const LAG_MAX: Duration = Duration::from_secs(30);
@@ -85,29 +82,7 @@ struct Drain<'a> {
 
 impl Drainers {
     pub(crate) async fn run(self: Arc<Self>) {
-        join(self.assign(), self.store_clock_falls()).await;
-    }
-
-    /// Stores the falls of the cluster time in all histories, since a drainer that has restarted misses them (rule 23).
-    async fn store_clock_falls(&self) {
-        let mut stored = Vec::new();
-        loop {
-            let ring = self.node.ring();
-            if !ring.buckets().any(|bucket| bucket.logs_changes()) {
-                self.gateway.ring_after(&ring).await;
-                continue;
-            }
-            let falls = self.node.cluster_clock.recent_falls();
-            if falls.iter().any(|range| !stored.contains(range)) {
-                let add = async |(_, bucket)| Log { node: &self.node, bucket }.add_clock_falls(&falls).await.is_ok();
-                let additions = futures::stream::iter(histories(&ring).into_values()).map(add);
-                let are_stored: Vec<bool> = additions.buffer_unordered(FALLS_AT_ONCE).collect().await;
-                if !are_stored.contains(&false) {
-                    stored = falls;
-                }
-            }
-            sleep(ASSIGNMENT_INTERVAL).await;
-        }
+        join(self.assign(), store_clock_falls(&self.node)).await;
     }
 
     async fn assign(self: &Arc<Self>) {
@@ -172,17 +147,6 @@ impl Drainers {
         stats.history_lag_ms = history_lag_ms;
         stats.history_backup_age_ms = backup_age_ms;
     }
-}
-
-/// Each bucket with a history and its bucket of segments, by the id of the latter.
-fn histories(ring: &Ring) -> BTreeMap<BucketId, (Arc<Bucket>, Arc<Bucket>)> {
-    let mut histories = BTreeMap::new();
-    for source in ring.buckets().filter(|bucket| bucket.logs_changes()) {
-        if let Ok(bucket) = ring.bucket(&source.history_name()) {
-            histories.insert(bucket.id, (Arc::clone(source), Arc::clone(bucket)));
-        }
-    }
-    histories
 }
 
 impl Drain<'_> {

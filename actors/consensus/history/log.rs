@@ -1,14 +1,17 @@
 //! The gets and writes of the registers of one history.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::consensus::cdc::{CLOCK_STEPS_KEY, CONTROL_KEY, ClockSteps, Control, Search, Segment, segment_key};
 use cartwheel::coordination::KeyRequest;
+use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     ClientReply, Condition, Delete, Expiry, Get, Got, Operation, Part, Put, QuorumOptions, RequestError, Store,
 };
+use cartwheel::ring::Ring;
 use cartwheel::version::RequestId;
 use futures::future::try_join_all;
 
@@ -166,4 +169,15 @@ impl Log<'_> {
     fn request_id(&self) -> RequestId {
         RequestId::new(self.node.entropy.fork().next_u128())
     }
+}
+
+/// Each bucket with a history and its bucket of segments, by the id of the latter.
+pub(super) fn histories(ring: &Ring) -> BTreeMap<BucketId, (Arc<Bucket>, Arc<Bucket>)> {
+    let mut histories = BTreeMap::new();
+    for source in ring.buckets().filter(|bucket| bucket.logs_changes()) {
+        if let Ok(bucket) = ring.bucket(&source.history_name()) {
+            histories.insert(bucket.id, (Arc::clone(source), Arc::clone(bucket)));
+        }
+    }
+    histories
 }

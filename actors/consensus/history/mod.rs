@@ -1,5 +1,6 @@
 //! The histories of buckets: their drainers, and the requests of clients. `src/consensus/cdc/` has the rules.
 
+mod clock_falls;
 mod closing;
 mod drainer;
 mod due_keys;

@@ -14,7 +14,7 @@ mod segment;
 #[cfg(test)]
 mod tests;
 
-pub use clock_falls::ClockFalls;
+pub use clock_falls::{ClockFalls, SavedTime};
 pub use clock_steps::{CLOCK_STEPS_KEY, ClockSteps, retention_time};
 pub use drainer::{Drainer, Lag};
 pub use reader::{HistoryCursor, Reader};

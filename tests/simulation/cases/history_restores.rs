@@ -97,6 +97,19 @@ impl Operator {
         self.cluster.sleep(secs(6)).await;
     }
 
+    /// Kills all nodes, and starts them again after this step of their clocks.
+    async fn restart_all(&self, step: Option<MachineFault>) {
+        let now = self.cluster.now();
+        self.cluster.inject(now, Fault::Kill(vec![1, 2, 3]));
+        if let Some(step) = step {
+            for node in 1..=3 {
+                self.cluster.inject(now + millis(100), Fault::Machine(node, step));
+            }
+        }
+        self.cluster.inject(now + millis(200), Fault::Restart(vec![1, 2, 3]));
+        self.cluster.sleep(secs(8)).await;
+    }
+
     fn expect(&self, is_right: bool, otherwise: &str) {
         if !is_right {
             self.cluster.fail(otherwise.to_owned());
@@ -250,25 +263,43 @@ pub fn of_the_largest_values(seed: u64) -> Simulation {
     })
 }
 
-/// All clocks are some minutes behind for a while, but not behind the last change of the history. Only one node stays up.
-pub fn after_clocks_behind(seed: u64) -> Simulation {
-    simulation(seed, "restores after all clocks were behind", async move |operator| {
-        let before_ms = operator.write("key", "before").await?;
-        operator.cluster.sleep(secs(150)).await;
-        let fall_ms = now_ms(&operator.client);
-        operator.set_clocks(MachineFault::JumpClock(-100_000)).await;
-        for node in [1 + seed % 3, 1 + (seed + 1) % 3] {
-            operator.restart(node).await;
-        }
-        operator.write("key", "stamped too early").await?;
-        operator.set_clocks(MachineFault::SetClockRight).await;
-        // The node has forgotten the fall by then.
-        operator.cluster.sleep(secs(65)).await;
+/// When all nodes are down.
+#[derive(Clone, Copy, PartialEq)]
+enum Downtime {
+    AtTheFall,
+    InBetween,
+    AtTheCorrection,
+}
 
-        for time_ms in [fall_ms - 30_000, fall_ms + 12_000] {
-            let restored = operator.restored(time_ms, "key").await;
-            let is_refused = matches!(restored, Err(BackupError::ClockStep { .. }));
-            operator.expect(is_refused, &format!("a restore gives {restored:?}"));
+/// All clocks are some minutes behind for a while, but not behind the last change of the history. No node stays up.
+pub fn after_clocks_behind(seed: u64) -> Simulation {
+    simulation(seed, "restores after all clocks were behind", async |operator| {
+        let before_ms = operator.write("key", "before").await?;
+        for downtime in [Downtime::AtTheFall, Downtime::InBetween, Downtime::AtTheCorrection] {
+            operator.cluster.sleep(secs(65)).await;
+            let (fall, fall_ms) = (operator.cluster.now(), now_ms(&operator.client));
+            let behind = MachineFault::JumpClock(-60_000);
+            match downtime {
+                Downtime::AtTheFall => operator.restart_all(Some(behind)).await,
+                _ => operator.set_clocks(behind).await,
+            }
+            if downtime == Downtime::InBetween {
+                operator.restart_all(None).await;
+            }
+            let written_ms = fall_ms + (operator.cluster.now() - fall).as_millis() as u64;
+            operator.write("key", "stamped too early").await?;
+            match downtime {
+                Downtime::AtTheCorrection => operator.restart_all(Some(MachineFault::SetClockRight)).await,
+                _ => operator.set_clocks(MachineFault::SetClockRight).await,
+            }
+            // Afterwards only the history has the ranges.
+            operator.restart_all(None).await;
+
+            for time_ms in [fall_ms - 20_000, written_ms - 1_000] {
+                let restored = operator.restored(time_ms, "key").await;
+                let is_refused = matches!(restored, Err(BackupError::ClockStep { .. }));
+                operator.expect(is_refused, &format!("a restore gives {restored:?}"));
+            }
         }
         operator.expect(operator.restored(before_ms, "key").await? == Some(b"before".into()), "the restore is wrong");
         Ok(())

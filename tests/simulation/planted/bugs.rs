@@ -176,6 +176,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CommitBelowTheFloor, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::KeepAClosedTimestamp, In(cases::histories::closed_by_wrong_clocks)),
     (PlantedBug::CloseBelowTheNewestChange, In(cases::histories::closed_by_wrong_clocks)),
+    (PlantedBug::ForgetTheTimeAtAStart, In(cases::history_restores::after_clocks_behind)),
     (PlantedBug::OverlookAClockStep, In(cases::history_restores::after_clocks_ahead)),
     (PlantedBug::OverlookAClockStep, Only(&[TrueTimes, NewestVersion, Fault(AllClocksJump)])),
     (PlantedBug::BeginWithoutDueKeys, In(cases::copies::of_one_instant)),

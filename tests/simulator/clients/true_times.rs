@@ -1,7 +1,6 @@
 //! Restores to times that an operator has read from a right clock, after all clocks of the cluster were wrong. Each must
 //! give the state of that time, or refuse (HISTORY.md, rule 23).
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_backup::{BackupError, HistoryOptions, Target};
@@ -24,8 +23,6 @@ struct Put {
     key: String,
     asked: Duration,
     acknowledged: Option<Duration>,
-    /// Only nodes that stay up notice clocks that fall behind, which `cases/history_restores.rs` checks.
-    may_be_stamped_early: bool,
 }
 
 pub(super) async fn restore_to_true_times(cluster: Cluster, until: Duration) {
@@ -61,11 +58,7 @@ async fn write(cluster: &Cluster, until: Duration) -> Vec<Put> {
             // A client that was killed has put keys too, so a count would not be unique.
             let key = asked.as_millis().to_string();
             let outcome = client.bucket(BUCKET).put(key.clone(), "value").await;
-            // A node goes by its last verified time until it has measured the clocks again.
-            let history = cluster.history.borrow();
-            let behind = history.wrong_clocks.iter().filter(|clock| !clock.is_ahead).map(|clock| clock.node);
-            let may_be_stamped_early = BTreeSet::from_iter(behind).len() > 1;
-            puts.push(Put { key, asked, acknowledged: outcome.is_ok().then(|| cluster.now()), may_be_stamped_early });
+            puts.push(Put { key, asked, acknowledged: outcome.is_ok().then(|| cluster.now()) });
         }
         cluster.sleep(millis(dice.between(200, 1_000))).await;
     }
@@ -94,7 +87,7 @@ fn check(cluster: &Cluster, time: Duration, puts: &[Put], has_keys: &[bool]) {
     cluster.happened("a restore to a true time");
     for (put, has_key) in puts.iter().zip(has_keys) {
         let is_earlier = put.acknowledged.is_some_and(|acknowledged| acknowledged + TOLERANCE < time);
-        let is_later = put.asked > time + TOLERANCE && !put.may_be_stamped_early;
+        let is_later = put.asked > time + TOLERANCE;
         if is_earlier && !has_key {
             cluster.fail(format!("the restore to {time:?} lacks the key that was put at {:?}", put.asked));
         } else if is_later && *has_key {
