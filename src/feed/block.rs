@@ -98,13 +98,6 @@ pub struct Entry {
     pub outline: Bytes,
 }
 
-impl Entry {
-    /// Whether the entry's time is known, and before `time`.
-    pub(super) fn predates(&self, time: Option<u32>) -> bool {
-        self.time != 0 && Some(self.time) < time
-    }
-}
-
 /// Where an entry lies in a member's reply, which may span several logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryPosition {

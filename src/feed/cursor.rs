@@ -23,7 +23,7 @@ use crate::gossip::failure::Ranking;
 use crate::message::client::{RequestError, Watch};
 use crate::message::{Message, decode, encode};
 use crate::node::NodeId;
-use crate::version::{ContextSecret, LogId};
+use crate::version::{ContextSecret, FeedDot, LogId};
 
 /// The most logs that a cursor tracks besides one for each member. The changes in a dropped log may be reported again.
 const ENDED_LOGS_MAX: usize = 64;
@@ -114,6 +114,9 @@ pub(super) struct LogProgress {
     pub(super) doubtful: u64,
     /// The last time that a member's reply mentioned this log, in seconds since 1970; or [`BEFORE_START`].
     pub(super) seen: u32,
+    /// The position up to which a watch with `from_now` has ignored the entries for their times. Needs cluster version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    ignored: Option<u64>,
 }
 
 impl LogProgress {
@@ -289,7 +292,19 @@ impl Cursor {
         let progress = self.logs.entry(log.id).or_default();
         let covered = progress.covered().max(position.min(log.complete));
         let read = progress.read.max(position);
-        *progress = LogProgress { read, doubtful: read - covered, seen: now };
+        *progress = LogProgress { read, doubtful: read - covered, seen: now, ..*progress };
+    }
+
+    /// Notes that the watch has ignored a log up to `position`.
+    pub(super) fn ignore(&mut self, log: LogId, position: u64) {
+        let progress = self.logs.entry(log).or_default();
+        progress.ignored = progress.ignored.max(Some(position));
+    }
+
+    /// Whether the watch has ignored an original entry. Its time may be from clocks that were behind, so a copy that
+    /// another owner logs after the start of the watch is reported.
+    pub(super) fn has_ignored(&self, dot: FeedDot) -> bool {
+        self.logs.get(&dot.log).is_some_and(|progress| Some(dot.position) <= progress.ignored)
     }
 
     /// Whether the watch has already reported an entry's change, from the log of another owner.
@@ -300,7 +315,7 @@ impl Cursor {
         if let Some(dot) = arrival.dot()
             && let Some(progress) = self.logs.get(&dot.log)
         {
-            return dot.position <= progress.covered();
+            return dot.position <= progress.covered() && !self.has_ignored(dot);
         }
         // The cursor has no position in the log of the original entry.
         match arrival {
@@ -324,7 +339,9 @@ impl Cursor {
         let mut ended = Vec::new();
         for (log, progress) in &self.logs {
             if !newest.values().any(|newest_log| newest_log == log) {
-                ended.push((progress.seen, *log));
+                // The copies of ignored entries may come at any time.
+                let seen = if progress.ignored.is_some() { BEFORE_START } else { progress.seen };
+                ended.push((seen, *log));
             }
         }
         ended.sort_unstable();
@@ -349,7 +366,8 @@ mod tests {
     #[test]
     fn a_cursor_of_thirty_busy_nodes_has_under_1500_bytes() {
         let time = 1_800_000_000;
-        let logs = (0..30).map(|node| (LogId(u64::MAX - node), LogProgress { read: 1 << 40, doubtful: 0, seen: time }));
+        let logs = (0..30)
+            .map(|node| (LogId(u64::MAX - node), LogProgress { read: 1 << 40, seen: time, ..LogProgress::default() }));
         let cursor = Cursor {
             feed: FeedId { bucket: BucketId(u32::MAX), nonce: u64::MAX, lineage: u64::MAX, was_restored: true },
             cluster: u64::MAX,

@@ -3,13 +3,16 @@
 //! A member begins a new log at each start, so its reply may span several logs, oldest first. Entries come in *blocks*.
 //! A block that has outlived the retention is *trimmed*: only the time at which it was written is left.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
-use super::block::{self, Entry, EntryPosition};
+use super::block::{self, Arrival, Entry, EntryPosition};
 use super::cursor::{BEFORE_START, Cursor, stale};
 use super::scope::Scope;
 use crate::feed::messages::Changes;
 use crate::message::client::RequestError;
+use crate::message::hello::VERSION_OF_2_0;
 use crate::version::FeedDot;
 
 /// The part of one member's change log that follows a cursor.
@@ -21,6 +24,8 @@ pub struct LogPage {
     pub(super) entries: Vec<Entry>,
     /// Whether the reply was cut short among the entries that predate a watch with `from_now`.
     pub(super) ends_before_start: bool,
+    /// The last of the original entries among these, by the index of its log.
+    pub(super) ignored: BTreeMap<u32, u64>,
 }
 
 impl LogPage {
@@ -34,6 +39,7 @@ impl LogPage {
         // Only the first entries of a member can predate the watch. Later ones with an early time are from wrong clocks.
         let has_passed_start = reply.logs.first().is_some_and(|log| cursor.has_passed_start(log.id));
         let (mut entries, mut ignores_before) = (Vec::new(), cursor.ignores_before.filter(|_| !has_passed_start));
+        let mut ignored = BTreeMap::new();
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
             // Skip a trimmed block that had nothing left to report: it predates the watch (`began`), or the time up to
@@ -43,7 +49,11 @@ impl LogPage {
                 continue;
             }
             let decoded = block::read(log_index, last, block, |entry| {
-                let predates_watch = entry.predates(ignores_before);
+                // A time of zero is unknown.
+                let predates_watch = entry.time != 0 && Some(entry.time) < ignores_before;
+                if predates_watch && entry.arrival == Arrival::Own && scope.ring.active_version() >= VERSION_OF_2_0 {
+                    ignored.insert(log_index, entry.at.position);
+                }
                 if entry.time != 0 && !predates_watch {
                     ignores_before = None;
                 }
@@ -60,7 +70,7 @@ impl LogPage {
                 return Err(stale("is older than the change log of a node"));
             }
         }
-        Ok(Self { ends_before_start: ignores_before.is_some() && !reply.is_whole, reply, entries })
+        Ok(Self { ends_before_start: ignores_before.is_some() && !reply.is_whole, reply, entries, ignored })
     }
 
     /// The member's reply, without its blocks.
@@ -91,6 +101,9 @@ impl LogPage {
         let next_entry = self.entries.get(first_unread);
         let now = if self.ends_before_start { BEFORE_START } else { now };
         for (log_index, log) in self.reply.logs.iter().enumerate() {
+            if let Some(position) = self.ignored.get(&(log_index as u32)) {
+                cursor.ignore(log.id, *position);
+            }
             if let Some(entry) = next_entry
                 && entry.at.log_index as usize == log_index
             {

@@ -78,7 +78,7 @@ impl<'a> Merge<'a> {
     }
 
     /// The index of the log that `log` waits for: the next entry of `log` is a copy, and that log has the original.
-    /// `None` if there is nothing to wait for: the change is already reported, the entry refers to no original, or no
+    /// `None` if there is nothing to wait for: the change is already reported, the entry refers to no original or an ignored one, or no
     /// healthy member is expected to send the original.
     fn awaited_log(&self, log: usize, cursor: &Cursor) -> Option<usize> {
         let entry = self.logs[log].unread().first()?;
@@ -86,6 +86,9 @@ impl<'a> Merge<'a> {
             return None;
         }
         let dot = entry.arrival.dot()?;
+        if cursor.has_ignored(dot) {
+            return None;
+        }
         self.logs.iter().position(|other| other.is_awaited && other.log_page.will_report(dot))
     }
 

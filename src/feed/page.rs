@@ -240,8 +240,7 @@ impl Excerpts<'_> {
         let mut is_full = false;
         while let Some(log) = merge.next_log(&page.cursor, allows_duplicates) {
             let entry = &log.unread()[0];
-            // An entry with such a time is from clocks that were behind, and its original may have been ignored.
-            let is_reported = page.cursor.covers(entry.arrival) && !entry.predates(cursor.ignores_before);
+            let is_reported = page.cursor.covers(entry.arrival);
             if !is_reported && !page.add(log.member, entry, limit) {
                 is_full = true;
                 break;
@@ -297,37 +296,38 @@ impl Excerpts<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::feed::block::EntryPosition;
+    use crate::feed::block;
     use crate::feed::messages::{Changes, LogEnd};
     use crate::version::FeedDot;
 
-    /// The keys of a page of a watch from the time 50. Member 1 has missed its start, and its first entry was ignored.
-    /// Member 2 has a copy of that entry with this time.
-    fn keys_with_a_copy_at(time: u32) -> Vec<Bytes> {
-        let scope = Scope::example(3);
-        let original = FeedDot { log: LogId(1), position: 1, ..FeedDot::default() };
-        let copy = Entry {
-            at: EntryPosition { log_index: 0, position: 1 },
-            time,
-            key: "k".into(),
-            arrival: Arrival::Pushed(original),
-            has_expired: false,
-            outline: Bytes::new(),
-        };
+    /// The next page of a watch, if the logs of the members end with these blocks, each of one entry of the key `k`.
+    fn next_page(scope: &Scope, cursor: &Cursor, blocks: &[(u64, u32, Option<FeedDot>)]) -> Page {
         let mut by_member = BTreeMap::new();
-        for (member, entries) in [(1, Vec::new()), (2, vec![copy])] {
-            let reply = Changes::example(&scope, LogEnd { id: LogId(member), complete: 256, last: 256 }, Vec::new());
-            by_member.insert(NodeId(member), LogPage { reply, entries, ends_before_start: false });
+        for &(member, time, original) in blocks {
+            let mut block = [&[0; 4][..], &time.to_be_bytes(), &[if original.is_some() { 6 } else { 0 }]].concat();
+            if let Some(dot) = original {
+                dot.write(&mut block);
+            }
+            block.extend([0, 0, 0, 1, b'k', 0, 0, 0, 0]);
+            let log = LogEnd { id: LogId(member), complete: block::POSITIONS, last: block::POSITIONS };
+            let reply = Changes::example(scope, log, vec![(0, block::POSITIONS, block.into())]);
+            by_member.insert(NodeId(member), LogPage::of(reply, scope, cursor).unwrap());
         }
-        let mut cursor = Cursor::new(&scope, 1, 50);
-        (cursor.ignores_before, cursor.horizon) = (Some(50), 50);
-        let excerpts = Excerpts { scope: &scope, by_member, ranking: Arc::default(), now: 60, grace: 0 };
-        excerpts.page(&cursor, 10, false).changed.into_iter().map(|changed| changed.key).collect()
+        Excerpts { scope, by_member, ranking: Arc::default(), now: 60, grace: 0 }.page(cursor, 10, true)
     }
 
     #[test]
-    fn a_watch_from_now_reports_a_copy_whose_original_was_ignored_for_its_wrong_time() {
-        assert_eq!(keys_with_a_copy_at(10), ["k"]);
-        assert!(keys_with_a_copy_at(55).is_empty());
+    fn a_watch_from_now_reports_the_late_copy_of_an_original_that_it_has_ignored() {
+        let scope = Scope::example(3);
+        // Member 1 has missed the start at 50, and logs a change whose time is right, or too early.
+        for (time, keys_of_original, keys_of_copy) in [(55, 1, 0), (10, 0, 1)] {
+            let mut cursor = Cursor::new(&scope, 1, 50);
+            (cursor.ignores_before, cursor.horizon) = (Some(50), 50);
+            let first = next_page(&scope, &cursor, &[(1, time, None)]);
+            assert_eq!(first.changed.len(), keys_of_original);
+            let original = FeedDot { log: LogId(1), position: 1, ..FeedDot::default() };
+            let second = next_page(&scope, &first.cursor, &[(1, time, None), (2, 58, Some(original))]);
+            assert_eq!(second.changed.len(), keys_of_copy);
+        }
     }
 }

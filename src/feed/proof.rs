@@ -167,7 +167,15 @@ mod tests {
         let by_member = up
             .iter()
             .map(|node| {
-                (NodeId(*node), LogPage { reply: reply.clone(), entries: Vec::new(), ends_before_start: false })
+                (
+                    NodeId(*node),
+                    LogPage {
+                        reply: reply.clone(),
+                        entries: Vec::new(),
+                        ends_before_start: false,
+                        ignored: Default::default(),
+                    },
+                )
             })
             .collect();
         question(Excerpts { scope: &scope, by_member, ranking: Default::default(), now: 20, grace: 0 }, cursor)

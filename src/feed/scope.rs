@@ -148,7 +148,9 @@ impl Scope {
         use crate::ring::layout::{Layout, LayoutMember};
 
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
-        let layout = Layout::first((1..=members).map(member).collect(), 2);
+        let mut state = Layout::first((1..=members).map(member).collect(), 2).state().clone();
+        state.epoch.metadata.version = crate::message::hello::VERSION_OF_2_0;
+        let layout = Layout::new(state);
         let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
         let ring = Arc::new(Ring::new(Arc::new(layout), [bucket.clone()]));
         let feed = ring.feed_of(bucket.id).unwrap();

@@ -136,7 +136,7 @@ impl Tail {
             }
         }
         entries.sort_unstable_by_key(|entry| entry.at);
-        Some(LogPage { reply: self.reply.clone(), entries, ends_before_start: false })
+        Some(LogPage { reply: self.reply.clone(), entries, ends_before_start: false, ignored: Default::default() })
     }
 }
 
