@@ -378,6 +378,7 @@ impl Listings {
             walk.read(&self.reader.read(range).await?, now, owns)?;
         }
         // Take the view after the reads: cleanup may have removed keys meanwhile.
-        Ok(walk.finish(self.ring.read().layout().view(), lacking))
+        let ring = self.ring.read();
+        Ok(walk.finish((ring.layout().view(), ring.active_version()), lacking))
     }
 }

@@ -259,7 +259,7 @@ pub struct ReplicaScanned {
     pub rest: Option<Bytes>,
     /// The partitions for which the node's reply does not count, since its store is being rebuilt.
     pub lacking: Vec<u16>,
-    /// A live key of each common prefix, in their order. A node of release 1.2 sends none.
+    /// A live key of each common prefix, in their order. Needs cluster version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub witnesses: Vec<Bytes>,
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::key::PartitionId;
 use crate::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use crate::message::client::RequestError;
+use crate::message::hello::VERSION_OF_2_0;
 use crate::replica::messages::{ReplicaScan, ReplicaScanned};
 use crate::ring::layout::View;
 use crate::store::{Family, Range, RangeRead, index};
@@ -89,7 +90,11 @@ impl IndexWalk {
         }
     }
 
-    pub fn finish(self, view: View, lacking: Vec<u16>) -> ReplicaScanned {
+    pub fn finish(mut self, (view, cluster_version): (View, u16), lacking: Vec<u16>) -> ReplicaScanned {
+        // A node of release 1.2 refuses a reply with witnesses.
+        if cluster_version < VERSION_OF_2_0 {
+            self.witnesses.clear();
+        }
         let rest = (!self.is_done).then(|| self.scan.bound());
         ReplicaScanned { view, names: self.names, rest, lacking, witnesses: self.witnesses }
     }

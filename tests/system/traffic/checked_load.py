@@ -18,7 +18,7 @@ from background import in_background
 from traffic import feed
 from traffic.protocols import ERRORS, TIMEOUT, Http, Native, Redis
 from traffic.tables import IndexedItems, Invocations, Table
-from traffic.workloads import Counters, Elements, Sequence, Session, Sloppy, Values, Workload
+from traffic.workloads import Counters, Elements, Ordered, Sequence, Session, Sloppy, Values, Workload
 
 PATIENCE = 60
 
@@ -132,13 +132,15 @@ def workloads(endpoints: list[str], keys: int, protocols: dict[str, Callable[[],
 
     policies = {
         feed.BUCKET: {"feed": True},
-        "ordered": {"ordered": True, "ttl": "30d"},
         "buffered": {"durability": "buffered", "dw": 2},
     }
     bucket("redis", linearizable=True, redis_database=0)
+    ordered = Native(bucket("ordered", strict=True, ordered=True, ttl="30d"))
+    rotations = [endpoints[first:] + endpoints[:first] for first in range(len(endpoints))]
     return [
         *(Values(name, Native(bucket(name, strict=True, **policy)), keys) for name, policy in policies.items()),
         *(Values(f"registers-{name}", connect(), keys) for name, connect in protocols.items()),
+        Ordered("ordered", ordered, keys, [Client(each, timeout=TIMEOUT).bucket("ordered") for each in rotations]),
         Values("lww", Native(bucket("lww", conflict="lww", strict=True), has_contexts=False), keys),
         Sloppy("sloppy", bucket("sloppy"), keys),
         Elements("sets", bucket("sets", type="set", strict=True), keys),

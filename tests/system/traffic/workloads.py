@@ -70,6 +70,22 @@ class Values(Workload):
             self.store.put(key, value)
 
 
+class Ordered(Values):
+    """Also lists the common prefix of its keys through each of `clients`."""
+
+    def __init__(self, name: str, store: Any, keys: int, clients: list[Bucket[bytes]]) -> None:
+        super().__init__(name, store, keys)
+        self.clients = clients
+
+    def check_all(self) -> None:
+        super().check_all()
+        has_value = any(value and not self.in_doubt[key] for key, value in self.acknowledged.items())
+        for bucket in self.clients:
+            names = list(bucket.scan(delimiter="-"))
+            if has_value and names != [f"{self.name}-".encode()]:
+                raise Failure(f"the bucket {self.name} lists {names[:5]}, and not its one prefix")
+
+
 class Session:
     """Reads that must see the session's writes: by strict quorums, or else by the context of the last write."""
 
