@@ -83,6 +83,14 @@ impl Bucket {
         self.with_history_for_stream()
     }
 
+    #[must_use]
+    pub fn without_former_streams(mut self) -> Self {
+        if let Some(schema) = &mut self.table {
+            Arc::make_mut(schema).former_streams.clear();
+        }
+        self
+    }
+
     /// Whether this is a deleted table that the nodes keep only for the readers of its stream.
     pub fn is_kept_for_its_stream(&self) -> bool {
         self.is_deleted() && self.table.as_ref().is_some_and(|schema| schema.is_history_for_stream)

@@ -103,7 +103,7 @@ impl Ring {
                 bucket.name
             )));
         }
-        bucket = bucket.with_first_history();
+        bucket = bucket.without_former_streams().with_first_history();
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
         self.check_new_history(None, &bucket)?;
@@ -230,7 +230,7 @@ impl Ring {
         let kept = self.kept_after(bucket, &change, verified)?;
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
-            BucketEdit::Schema(schema) => Some(with_next_schema(bucket, schema)?),
+            BucketEdit::Schema(schema) => Some(with_next_schema(bucket, schema, self.active_version())?),
             BucketEdit::Truncate => {
                 let empty = Bucket { id: self.fresh_id(bucket, entropy), ..bucket.clone() };
                 Some(empty.with_first_history().with_next_stream(verified.map_or(0, |now| now.0)))

@@ -69,6 +69,8 @@ impl Ring {
         let keyspaces = self.restored_keyspaces(begin)?;
         let mut ring = self.clone();
         for bucket in &begin.buckets {
+            // A restore ends all streams, and a node of release 1.2 refuses a schema with former ones.
+            let bucket = &bucket.clone().without_former_streams();
             self.check_list_length(bucket)?;
             // Every cluster has the bucket `default`, which the original may have updated or truncated. An empty
             // cluster with a linearizable bucket has a bucket of transaction records, too.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::bucket::Bucket;
 use crate::message::client::{BucketEdit, RequestError};
 use crate::message::encode_stored;
+use crate::message::hello::VERSION_OF_2_0;
 use crate::ring::layout::Metadata;
 use crate::table::{Index, TableSchema, revision_of_index};
 
@@ -30,7 +31,11 @@ pub(super) fn check_edit_for_tables(bucket: &Bucket, change: &BucketEdit) -> Res
 }
 
 /// The policy of a table with the next revision of its schema, and with the history that this revision needs.
-pub(super) fn with_next_schema(bucket: &Bucket, next: Arc<TableSchema>) -> Result<Bucket, RequestError> {
+pub(super) fn with_next_schema(bucket: &Bucket, next: Arc<TableSchema>, active: u16) -> Result<Bucket, RequestError> {
+    if !next.former_streams.is_empty() && active < VERSION_OF_2_0 {
+        let feature = "the former streams of a table".to_owned();
+        return Err(RequestError::VersionInactive { feature, required: VERSION_OF_2_0, active });
+    }
     let Some(schema) = &bucket.table else {
         return Err(bad(format!("{} is no DynamoDB table", bucket.name)));
     };
@@ -112,13 +117,29 @@ mod tests {
         let mut next = TableSchema::clone(bucket.table.as_ref().unwrap());
         next.revision += 1;
         change(&mut next);
-        let revised = with_next_schema(bucket, Arc::new(next)).unwrap();
+        let revised = with_next_schema(bucket, Arc::new(next), VERSION_OF_2_0).unwrap();
         revised.check(3).unwrap();
         revised
     }
 
     fn updated(bucket: &Bucket, history_ms: u64) -> Bucket {
         BucketUpdate { history_ms: Some(history_ms), ..BucketUpdate::default() }.applied_to(bucket)
+    }
+
+    #[test]
+    fn a_restore_drops_the_former_streams_that_release_1_2_refuses() {
+        use crate::message::client::RestoreBegin;
+        use crate::ring::layout::{Layout, LayoutMember};
+
+        let former = TableStream::new(crate::table::StreamView::KeysOnly, 1, None);
+        let bucket = revised(&table(None), |schema| schema.former_streams.push(former));
+        let bucket = Bucket { id: crate::key::BucketId(7), ..bucket };
+        let member = LayoutMember { node: crate::node::NodeId(1), client: String::new(), bridge: String::new() };
+        let ring = crate::ring::Ring::new(Arc::new(Layout::first(vec![member], 2)), []);
+        let begin =
+            RestoreBegin { backup: "one".into(), buckets: vec![bucket], users: Vec::new(), omitted: Vec::new() };
+        let epoch = ring.with_restore(&begin, crate::version::Generation(0)).unwrap().unwrap();
+        assert_eq!(epoch.metadata.buckets[0].table.as_ref().unwrap().former_streams, []);
     }
 
     #[test]
@@ -157,7 +178,10 @@ mod tests {
     #[test]
     fn a_change_of_the_history_fails_a_concurrent_change_of_the_schema() {
         let next = revised(&table(None), |schema| schema.stream = stream()).table.unwrap();
-        assert_eq!(with_next_schema(&updated(&table(None), 7 * DAY), next), Err(RequestError::condition_failed(true)));
+        assert_eq!(
+            with_next_schema(&updated(&table(None), 7 * DAY), next, VERSION_OF_2_0),
+            Err(RequestError::condition_failed(true))
+        );
     }
 
     #[test]
