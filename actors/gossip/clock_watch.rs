@@ -159,8 +159,11 @@ impl ClusterClock {
     /// Reads the verified time, and returns the ranges of its recent falls.
     pub fn recent_falls(&self) -> Vec<(u64, u64)> {
         let mut falls = self.falls.lock();
-        if let Some((time, max_offset)) = self.verified().zip(self.max_offset()) {
-            falls.note(self.clock.now(), time, ClockSteps::tolerance_ms(max_offset));
+        let now = self.clock.now();
+        if let Some(offsets) = Option::as_ref(&self.offsets.read())
+            && let Some((time, start)) = offsets.verified_time(now, self.clock.wall()).zip(offsets.start())
+        {
+            falls.note(now, time, ClockSteps::tolerance_ms(offsets.limit()), start);
         }
         falls.recent()
     }

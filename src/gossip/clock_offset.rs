@@ -55,6 +55,15 @@ pub struct ClockOffsets {
     /// The lowest wall clock among this node and the peers that it has heard last, at a local moment.
     lowest: Option<(Moment, WallTime)>,
     jumps: ClockJumps,
+    /// `None` until the first verified time.
+    start: Option<Start>,
+}
+
+/// Whether a peer had a verified time before this node had its first one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    BesidePeers,
+    OfAllNodes,
 }
 
 /// The cluster time at one reading of both local clocks.
@@ -80,12 +89,16 @@ enum Trust {
 impl ClockOffsets {
     /// Starts by trusting the local wall clock. `limit` is the largest allowed offset of that clock.
     pub fn new(limit: Duration) -> Self {
-        Self { limit, anchor: None, trust: Trust::Now, lowest: None, jumps: ClockJumps::default() }
+        Self { limit, anchor: None, trust: Trust::Now, lowest: None, jumps: ClockJumps::default(), start: None }
     }
 
     /// Starts without a verified time, as a node does after its start.
     pub fn unverified(limit: Duration) -> Self {
         Self { trust: Trust::Never, ..Self::new(limit) }
+    }
+
+    pub fn start(&self) -> Option<Start> {
+        self.start
     }
 
     pub fn limit(&self) -> Duration {
@@ -144,7 +157,9 @@ impl ClockOffsets {
         for jump in readings.values().filter_map(|reading| reading.jump) {
             self.jumps.begin_after(now, jump);
         }
-        if readings.values().all(|reading| reading.verified.is_none()) {
+        let has_verified_peer = readings.values().any(|reading| reading.verified.is_some());
+        let start = if has_verified_peer { Start::BesidePeers } else { Start::OfAllNodes };
+        if *self.start.get_or_insert(start) == Start::OfAllNodes {
             // All nodes are starting, and none can tell their downtime from a jump of any length.
             self.jumps.begin_after(now, RecentJump { unjumped: WallTime(0), age: Duration::ZERO });
         }

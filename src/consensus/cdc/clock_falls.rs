@@ -1,7 +1,6 @@
 //! Notices that the cluster time has fallen, also while no history has a later timestamp (HISTORY.md, rule 23).
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 use crate::gossip::clock_jumps::Reading;
+use crate::gossip::clock_offset::Start;
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::time::{Moment, WallTime};
 
@@ -22,9 +22,8 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const SAVE_INTERVAL_WITHOUT_HISTORIES: Duration = Duration::from_secs(600);
 
-/// For this long after a fall, any jump or downtime of at least its size may be its correction. A fall that lasts longer
-/// has probably set the clocks right.
-const CORRECTION_EXPECTED_MS: u64 = 24 * 3_600_000;
+/// A fall that lasts this long has set the clocks right, and no later jump corrects it.
+const CORRECTION_EXPECTED_MS: u64 = 7 * 24 * 3_600_000;
 
 /// A fall that the clocks have not made up for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +31,8 @@ struct Fall {
     size_ms: u64,
     /// The time to which the clocks fell.
     lowest_ms: u64,
+    /// The time after which no correction is expected.
+    until_ms: u64,
 }
 
 /// What a node knows of the cluster time from before its start.
@@ -75,44 +76,45 @@ impl ClockFalls {
     }
 
     /// Takes a reading of the verified time, which may be off by `tolerance_ms`.
-    pub fn note(&mut self, now: Moment, time: WallTime, tolerance_ms: u64) {
+    pub fn note(&mut self, now: Moment, time: WallTime, tolerance_ms: u64, start: Start) {
         self.noticed.retain(|(since, _)| now.since(*since) < REMEMBERED_FOR);
         let expected_ms = match (self.trusted, self.saved) {
             (Some(trusted), _) => trusted.advanced_to(now),
             (None, Some(saved)) => saved.time_ms,
             (None, None) => time.0,
         };
-        let from_ms = time.0.saturating_sub(tolerance_ms);
+        self.fall.take_if(|fall| fall.until_ms < expected_ms);
+        let (from_ms, jump_ms) = (time.0.saturating_sub(tolerance_ms), time.0.saturating_sub(expected_ms));
         if time.0.saturating_add(tolerance_ms) < expected_ms {
             self.noticed.push_back((now, (from_ms, expected_ms)));
-            let Fall { size_ms, lowest_ms } = self.fall.unwrap_or(Fall { size_ms: 0, lowest_ms: from_ms });
-            let size_ms = size_ms.saturating_add(expected_ms - time.0);
-            self.fall = Some(Fall { size_ms, lowest_ms: lowest_ms.min(from_ms) });
-        } else if let Some(fall) = self.fall
-            && self.may_correct(fall, expected_ms..time.0, tolerance_ms)
-        {
-            // The changes of this long were stamped too early.
-            self.noticed.push_back((now, (fall.lowest_ms, time.0)));
-            // The time since the saved one may have been downtime, with the correction still to come.
-            if self.trusted.is_some() {
-                self.fall = None;
+            let (size_ms, lowest_ms) = self.fall.map_or((0, from_ms), |fall| (fall.size_ms, fall.lowest_ms));
+            self.fall = Some(Fall {
+                size_ms: size_ms.saturating_add(expected_ms - time.0),
+                lowest_ms: lowest_ms.min(from_ms),
+                until_ms: time.0.saturating_add(CORRECTION_EXPECTED_MS),
+            });
+        } else if self.trusted.is_none() {
+            // The clocks may have been corrected during the downtime, unseen if all nodes were down; or they may still be
+            // behind, so the fall stays open.
+            if let Some(fall) = self.fall
+                && start == Start::OfAllNodes
+                && jump_ms.saturating_add(tolerance_ms) >= fall.size_ms
+            {
+                self.noticed.push_back((now, (fall.lowest_ms, time.0)));
             }
-        } else if self.trusted.is_some()
-            && from_ms > expected_ms
-            && now.since(*self.ahead_since.get_or_insert(now)) < PROBATION
-        {
-            return;
+        } else if jump_ms > tolerance_ms {
+            if let Some(fall) = self.fall.take() {
+                // The changes of this long were stamped too early.
+                self.noticed.push_back((now, (fall.lowest_ms, time.0)));
+                let size_ms = fall.size_ms.saturating_sub(jump_ms);
+                if size_ms > tolerance_ms {
+                    self.fall = Some(Fall { size_ms, until_ms: fall.until_ms.saturating_add(jump_ms), ..fall });
+                }
+            } else if now.since(*self.ahead_since.get_or_insert(now)) < PROBATION {
+                return;
+            }
         }
         (self.trusted, self.ahead_since) = (Some(Reading(now, time)), None);
-    }
-
-    /// Whether a jump over these times may have made up for a fall.
-    fn may_correct(&self, fall: Fall, jump: Range<u64>, tolerance_ms: u64) -> bool {
-        let jump_ms = jump.end.saturating_sub(jump.start);
-        if jump.start.saturating_sub(fall.lowest_ms) < CORRECTION_EXPECTED_MS {
-            return jump_ms.saturating_add(tolerance_ms) >= fall.size_ms;
-        }
-        self.trusted.is_some() && jump_ms.abs_diff(fall.size_ms) <= tolerance_ms
     }
 
     /// The time to save, if that is due. Call it only while the histories have the [recent](Self::recent) ranges, so that a
@@ -143,14 +145,18 @@ mod tests {
         ranges_after_restarts(&[readings])
     }
 
-    /// The same for the readings of each life of a node.
+    /// The same for the readings of each life of a node, between which all nodes were down.
     fn ranges_after_restarts(lives: &[&[(u64, i64)]]) -> Vec<(u64, u64)> {
+        ranges_after(Start::OfAllNodes, lives)
+    }
+
+    fn ranges_after(start: Start, lives: &[&[(u64, i64)]]) -> Vec<(u64, u64)> {
         let (mut falls, mut saved) = (ClockFalls::default(), None);
         for readings in lives {
             falls = ClockFalls::after_start(saved.as_ref().map(|bytes| SavedTime::parse(bytes).unwrap()));
             for (seconds, offset) in *readings {
                 let now = Moment::default().after(Duration::from_secs(*seconds));
-                falls.note(now, WallTime((10_000 + seconds).saturating_add_signed(*offset) * 1_000), 2_000);
+                falls.note(now, WallTime((10_000 + seconds).saturating_add_signed(*offset) * 1_000), 2_000, start);
                 saved = falls.take_time_to_save(now, true).map(SavedTime::to_bytes).or(saved);
             }
         }
@@ -186,9 +192,23 @@ mod tests {
     }
 
     #[test]
-    fn only_a_jump_of_its_own_size_corrects_a_fall_of_days_ago() {
-        let lasting = [(0, 0), (5, -60), (200_000, -60)];
-        assert_eq!(ranges_after_restarts(&[&lasting, &[(200_060, -60), (200_061, 3_600)]]), []);
-        assert_eq!(ranges_after_restarts(&[&lasting, &[(200_060, -60), (200_061, 0)]]), [(9_943, 210_061)]);
+    fn each_step_of_a_correction_extends_the_range() {
+        let steps = [(0, 0), (5, -3_600), (7_200, -1_200), (7_230, 0), (7_240, 3_600)];
+        assert_eq!(ranges(&steps), [(6_403, 16_000), (6_403, 17_230)]);
+    }
+
+    #[test]
+    fn downtime_may_be_a_correction_only_if_all_nodes_were_down() {
+        let lives: [&[_]; 2] = [&[(0, 0), (5, -60), (250_000, -60)], &[(250_100, 0)]];
+        assert_eq!(ranges_after(Start::OfAllNodes, &lives), [(9_943, 260_100)]);
+        assert_eq!(ranges_after(Start::BesidePeers, &lives), []);
+    }
+
+    #[test]
+    fn a_fall_that_has_lasted_for_a_week_neither_spoils_times_nor_hides_a_correction() {
+        let lasting = [(0, 0), (5, -60), (700_000, -60)];
+        assert_eq!(ranges_after_restarts(&[&lasting, &[(700_100, -60), (700_101, 3_600)]]), []);
+        let again = [(700_100, -60), (700_101, -3_660), (710_000, -60)];
+        assert_eq!(ranges_after_restarts(&[&lasting, &again]), [(706_439, 719_940)]);
     }
 }
