@@ -114,9 +114,10 @@ pub(super) struct LogProgress {
     pub(super) doubtful: u64,
     /// The last time that a member's reply mentioned this log, in seconds since 1970; or [`BEFORE_START`].
     pub(super) seen: u32,
-    /// The position up to which a watch with `from_now` has ignored the entries for their times. Needs cluster version 4.
+    /// The position up to which a watch with `from_now` has ignored the entries for their times, and the time until which
+    /// it expects their copies. Needs cluster version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
-    ignored: Option<u64>,
+    ignored: Option<(u64, u32)>,
 }
 
 impl LogProgress {
@@ -296,15 +297,18 @@ impl Cursor {
     }
 
     /// Notes that the watch has ignored a log up to `position`.
-    pub(super) fn ignore(&mut self, log: LogId, position: u64) {
+    pub(super) fn ignore(&mut self, log: LogId, (position, until): (u64, u32)) {
         let progress = self.logs.entry(log).or_default();
-        progress.ignored = progress.ignored.max(Some(position));
+        if progress.ignored.is_none_or(|(earlier, _)| earlier < position) {
+            progress.ignored = Some((position, until));
+        }
     }
 
     /// Whether the watch has ignored an original entry. Its time may be from clocks that were behind, so a copy that
     /// another owner logs after the start of the watch is reported.
     pub(super) fn has_ignored(&self, dot: FeedDot) -> bool {
-        self.logs.get(&dot.log).is_some_and(|progress| Some(dot.position) <= progress.ignored)
+        let ignored = self.logs.get(&dot.log).and_then(|progress| progress.ignored);
+        ignored.is_some_and(|(position, _)| dot.position <= position)
     }
 
     /// Whether the watch has already reported an entry's change, from the log of another owner.
@@ -337,9 +341,11 @@ impl Cursor {
     /// the next read of each member resumes there.
     pub(super) fn prune(&mut self, newest: &BTreeMap<NodeId, LogId>, members: usize) {
         let mut ended = Vec::new();
-        for (log, progress) in &self.logs {
+        for (log, progress) in &mut self.logs {
+            // Later copies come from transfers, and would be reported as changes.
+            progress.ignored.take_if(|(_, until)| *until < self.horizon);
             if !newest.values().any(|newest_log| newest_log == log) {
-                // The copies of ignored entries may come at any time.
+                // A log stays while the copies of its ignored entries are expected.
                 let seen = if progress.ignored.is_some() { BEFORE_START } else { progress.seen };
                 ended.push((seen, *log));
             }

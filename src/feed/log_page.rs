@@ -24,8 +24,8 @@ pub struct LogPage {
     pub(super) entries: Vec<Entry>,
     /// Whether the reply was cut short among the entries that predate a watch with `from_now`.
     pub(super) ends_before_start: bool,
-    /// The last of the original entries among these, by the index of its log.
-    pub(super) ignored: BTreeMap<u32, u64>,
+    /// The last of the original entries among these, by the index of its log, and the time until which its copy is expected.
+    pub(super) ignored: BTreeMap<u32, (u64, u32)>,
 }
 
 impl LogPage {
@@ -39,7 +39,7 @@ impl LogPage {
         // Only the first entries of a member can predate the watch. Later ones with an early time are from wrong clocks.
         let has_passed_start = reply.logs.first().is_some_and(|log| cursor.has_passed_start(log.id));
         let (mut entries, mut ignores_before) = (Vec::new(), cursor.ignores_before.filter(|_| !has_passed_start));
-        let mut ignored = BTreeMap::new();
+        let (mut ignored, retention) = (BTreeMap::new(), (scope.bucket.log_retention_ms() / 1000) as u32);
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
             // Skip a trimmed block that had nothing left to report: it predates the watch (`began`), or the time up to
@@ -52,7 +52,8 @@ impl LogPage {
                 // A time of zero is unknown.
                 let predates_watch = entry.time != 0 && Some(entry.time) < ignores_before;
                 if predates_watch && entry.arrival == Arrival::Own && scope.ring.active_version() >= VERSION_OF_2_0 {
-                    ignored.insert(log_index, entry.at.position);
+                    ignored
+                        .insert(log_index, (entry.at.position, reply.time.max(cursor.time).saturating_add(retention)));
                 }
                 if entry.time != 0 && !predates_watch {
                     ignores_before = None;
@@ -101,8 +102,8 @@ impl LogPage {
         let next_entry = self.entries.get(first_unread);
         let now = if self.ends_before_start { BEFORE_START } else { now };
         for (log_index, log) in self.reply.logs.iter().enumerate() {
-            if let Some(position) = self.ignored.get(&(log_index as u32)) {
-                cursor.ignore(log.id, *position);
+            if let Some(ignored) = self.ignored.get(&(log_index as u32)) {
+                cursor.ignore(log.id, *ignored);
             }
             if let Some(entry) = next_entry
                 && entry.at.log_index as usize == log_index

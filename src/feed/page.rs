@@ -328,6 +328,11 @@ mod tests {
             let original = FeedDot { log: LogId(1), position: 1, ..FeedDot::default() };
             let second = next_page(&scope, &first.cursor, &[(1, time, None), (2, 58, Some(original))]);
             assert_eq!(second.changed.len(), keys_of_copy);
+
+            let mut after_the_retention = first.cursor;
+            after_the_retention.horizon = 1_000;
+            after_the_retention.prune(&BTreeMap::from([(NodeId(1), LogId(1))]), 3);
+            assert!(after_the_retention.covers(Arrival::Pulled(Some(original))));
         }
     }
 }
