@@ -1,7 +1,7 @@
 //! Text files as editors save them, and the atomic replacement of files that only their owner may read.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -15,10 +15,13 @@ pub const NOT_TEXT: &str = "the text is not UTF-8, nor intact UTF-16: save the f
 /// No UTF-8 has this byte.
 const INVALID: u8 = 0xff;
 
+/// The most bytes that are decoded at a time.
+const DECODED_LEN: usize = 16 * 1024;
+
 /// The text of a file or a stream in UTF-8, without its byte order mark. A malformed character becomes invalid UTF-8, to
 /// be refused with its line.
 pub fn decoded(source: impl Read) -> impl BufRead {
-    BufReader::new(Decoded { source: BufReader::new(source), decoder: Some(UTF_8.new_decoder()) })
+    Decoded { source: BufReader::new(source), decoder: Some(UTF_8.new_decoder()), text: Cursor::default() }
 }
 
 /// The reader of `encoding_rs_io` replaces malformed UTF-16, and that of `encoding_rs_rw` waits after a short line.
@@ -26,29 +29,38 @@ struct Decoded<R> {
     source: R,
     /// `None` after the end.
     decoder: Option<Decoder>,
+    text: Cursor<Vec<u8>>,
+}
+
+impl<R: BufRead> BufRead for Decoded<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.text.fill_buf()?.is_empty()
+            && let Some(decoder) = &mut self.decoder
+        {
+            let bytes = self.source.fill_buf()?;
+            let (is_end, mut text) = (bytes.is_empty(), vec![0; DECODED_LEN]);
+            let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_end);
+            self.source.consume(read);
+            text.truncate(written);
+            if let DecoderResult::Malformed(..) = result {
+                text.push(INVALID);
+            } else if is_end {
+                self.decoder = None;
+            }
+            self.text = Cursor::new(text);
+        }
+        self.text.fill_buf()
+    }
+
+    fn consume(&mut self, len: usize) {
+        self.text.consume(len);
+    }
 }
 
 impl<R: BufRead> Read for Decoded<R> {
-    /// The `BufReader` around it passes a buffer with room for any character.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while let Some(decoder) = &mut self.decoder {
-            let (bytes, room) = (self.source.fill_buf()?, buffer.len() - 1);
-            let is_end = bytes.is_empty();
-            let (result, read, written) =
-                decoder.decode_to_utf8_without_replacement(bytes, &mut buffer[..room], is_end);
-            self.source.consume(read);
-            if let DecoderResult::Malformed(..) = result {
-                buffer[written] = INVALID;
-                return Ok(written + 1);
-            }
-            if is_end {
-                self.decoder = None;
-            }
-            if written > 0 {
-                return Ok(written);
-            }
-        }
-        Ok(0)
+        self.fill_buf()?;
+        self.text.read(buffer)
     }
 }
 
@@ -93,6 +105,12 @@ mod tests {
             let read = io::read_to_string(decoded(first.chain(second)));
             prop_assert_eq!(read.ok(), (!is_malformed).then(|| text.into_owned()));
         }
+    }
+
+    #[test]
+    fn a_long_text_can_be_read_byte_by_byte() {
+        let text = "€é".repeat(DECODED_LEN);
+        assert_eq!(decoded(text.as_bytes()).bytes().collect::<io::Result<Vec<u8>>>().unwrap(), text.as_bytes());
     }
 
     #[test]
