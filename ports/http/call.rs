@@ -1,6 +1,9 @@
 //! One request of a client who has logged in.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::message::Message;
 use cartwheel::message::client::RequestError;
 use cartwheel_actors::{Caller, Gateway};
@@ -15,6 +18,7 @@ use crate::body::{self, JSON, Response, response, to_json};
 use crate::known_fields;
 use crate::problem::Problem;
 use crate::shared::Shared;
+use crate::timeout::{Timeout, without_timeout};
 
 const JSON_LEN_MAX: usize = 64 * 1024;
 
@@ -31,15 +35,21 @@ pub struct Call<'a> {
     /// The parameters of the path, percent-decoded; empty if the route has none. `key` is the rest of the path.
     pub bucket: String,
     pub key: Bytes,
+    pub timeout: Timeout,
 }
 
 impl Call<'_> {
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
-        self.gateway.ask(&self.caller, message, 0).await
+        self.gateway.ask(&self.caller, message, self.timeout.ms).await
+    }
+
+    /// The policy of the path's bucket.
+    pub async fn policy(&self) -> Result<Arc<Bucket>, RequestError> {
+        self.gateway.bucket(&self.bucket, self.timeout.ms).await
     }
 
     pub fn query<Q: DeserializeOwned>(&self) -> Result<Q, Problem> {
-        let query = serde_urlencoded::from_str(self.head.uri.query().unwrap_or_default());
+        let query = serde_urlencoded::from_str(&without_timeout(self.head.uri.query().unwrap_or_default()));
         query.map_err(|error| Problem::bad_request(format!("invalid query: {error}")))
     }
 

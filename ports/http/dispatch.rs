@@ -25,6 +25,7 @@ use crate::route::{Action, Route};
 use crate::routes::{ROUTES, with_time};
 use crate::service::Peer;
 use crate::shared::Shared;
+use crate::timeout::Timeout;
 
 /// The policy of every response but the console's: a stored value runs no script, and has an origin of its own.
 const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
@@ -92,6 +93,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, head: Parts, body: &mut Incoming
     gateway.begin_trace(&mut caller);
     authorize(gateway, &caller, kind, route.has_bucket().then_some(&bucket))?;
     let is_key_value = path.starts_with("/v1/");
+    let timeout = Timeout::of_query(head.uri.query().unwrap_or_default())?;
     let handled = handler(Call {
         shared,
         gateway,
@@ -101,6 +103,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, head: Parts, body: &mut Incoming
         body: Some(body),
         bucket,
         key: key.into(),
+        timeout,
     });
     let response = handled.await.unwrap_or_else(Problem::into_response);
     gateway.end_trace(&caller, "http", || {

@@ -22,6 +22,7 @@ mod routes;
 mod server;
 mod service;
 mod shared;
+mod timeout;
 mod times;
 mod ttl;
 mod view;

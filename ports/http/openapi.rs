@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::route::{ANY, BINARY};
 use crate::route::{Action, Content, Route};
+use crate::timeout::TIMEOUT;
 
 pub fn document(routes: &[Route]) -> Value {
     let mut schemas = SchemaSettings::draft2020_12()
@@ -158,7 +159,13 @@ fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
     let query = route.query.and_then(|query| query(schemas).get("properties")?.as_object().cloned());
     let query = query.unwrap_or_default().into_iter();
     let query = query.map(|(name, schema)| json!({ "name": name, "in": "query", "schema": without_null(schema) }));
-    in_path.chain(query).chain(headers).collect()
+    let mut parameters = Vec::from_iter(in_path.chain(query).chain(headers));
+    if route.path.starts_with("/v1/") || route.path.ends_with("{key}") {
+        let text = "The timeout in milliseconds, at most 60000; zero is the default. A watch adds it to `wait_ms`.";
+        let schema = json!({ "type": "integer", "format": "uint32", "minimum": 0, "maximum": u32::MAX });
+        parameters.push(json!({ "name": TIMEOUT, "in": "query", "description": text, "schema": schema }));
+    }
+    parameters
 }
 
 /// Removes `null` and the default from the schema of a query parameter, which can be absent but never null.

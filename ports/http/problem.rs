@@ -63,6 +63,14 @@ impl Problem {
         self
     }
 
+    pub fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
+    }
+
+    pub fn version(&self) -> Option<u64> {
+        self.version
+    }
+
     pub fn status(&self) -> u16 {
         self.status
     }

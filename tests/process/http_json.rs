@@ -8,26 +8,26 @@ use crate::cluster::Cluster;
 use crate::http::{Reply, address_of, send};
 
 /// The HTTP address of a node.
-struct Api(String);
+pub struct Api(pub String);
 
 impl Api {
-    async fn with_bucket(cluster: &Cluster, policy: &str) -> Self {
+    pub async fn with_bucket(cluster: &Cluster, policy: &str) -> Self {
         let api = Self(address_of(&cluster.endpoint(1)));
         api.ok("POST /api/v1/buckets", policy).await;
         api
     }
 
-    async fn send(&self, line: &str, body: &str) -> Reply {
+    pub async fn send(&self, line: &str, body: &str) -> Reply {
         send(&TcpConnect, &self.0, line, &["Content-Type: application/json"], body.as_bytes()).await
     }
 
-    async fn ok(&self, line: &str, body: &str) -> Value {
+    pub async fn ok(&self, line: &str, body: &str) -> Value {
         let reply = self.send(line, body).await;
         assert!(reply.status < 400, "{line}: {}", reply.json());
         if reply.body.is_empty() { Value::Null } else { reply.json() }
     }
 
-    async fn refused(&self, line: &str, body: &str, cause: &str) {
+    pub async fn refused(&self, line: &str, body: &str, cause: &str) {
         let reply = self.send(line, body).await;
         assert_eq!(reply.problem(), "400 BadRequest", "{line}");
         assert!(reply.json()["detail"].as_str().unwrap().contains(cause), "{line}: {}", reply.json());

@@ -40,6 +40,7 @@ mod full_disk;
 mod history;
 mod http;
 mod http_api;
+mod http_batches;
 mod http_contexts;
 mod http_json;
 mod http_limits;

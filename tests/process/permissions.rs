@@ -50,9 +50,9 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
     Some(match (method, path) {
         (_, "/health/live" | "/health/ready" | "/api/v1/openapi.json") => return None,
         ("get", _) if path.contains("{bucket}") => "reader",
-        (_, "/v1/snapshots") => "reader",
+        (_, "/v1/snapshots" | "/v1/buckets/{bucket}/reads") => "reader",
         (_, "/v1/extensions/{extension}/{request}") => "monitor",
-        (_, "/v1/buckets/{bucket}/keys/{key}" | "/v1/transactions") => "writer",
+        (_, "/v1/buckets/{bucket}/keys/{key}" | "/v1/buckets/{bucket}/writes" | "/v1/transactions") => "writer",
         ("post", _) if path.starts_with("/api/v1/buckets") => "owner",
         (_, "/api/v1/users" | "/api/v1/cluster/plan") => "root",
         ("get", _) => "monitor",

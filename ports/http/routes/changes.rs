@@ -30,7 +30,7 @@ const EVENT_STREAM: &str = "text/event-stream";
 const WAIT_DEFAULT_MS: u32 = 5000;
 const WAIT_MAX_MS: u32 = 50_000;
 
-/// The time for a page, after the wait.
+/// The default time for a page, after the wait.
 const PAGE_MS: u32 = 5000;
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -105,7 +105,7 @@ async fn watch_of(call: &Call<'_>) -> Result<(Watch, Option<View>), Problem> {
         return Err(Problem::bad_request("give a key or a prefix, not both"));
     }
     let text = query.key.as_ref().unwrap_or(&query.prefix).as_bytes();
-    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
+    let bucket = call.policy().await?;
     let prefix = match query.encoding {
         Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text, "the key or prefix")?,
         None if query.key.is_some() => View::of(&bucket).stored_key(text)?,
@@ -126,7 +126,8 @@ async fn watch_of(call: &Call<'_>) -> Result<(Watch, Option<View>), Problem> {
 
 async fn poll(call: Call<'_>) -> Result<Response, Problem> {
     let (watch, view) = watch_of(&call).await?;
-    let changes = Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?, view.as_ref());
+    let timeout_ms = watch.wait_ms.saturating_add(call.timeout.or(PAGE_MS));
+    let changes = Changes::of(call.gateway.ask(&call.caller, &watch, timeout_ms).await?, view.as_ref());
     call.reply_with_values(StatusCode::OK, changes.values_len(), changes).await
 }
 
@@ -140,7 +141,8 @@ async fn events(call: Call<'_>) -> Result<Response, Problem> {
     };
     let wait_ms = watch.wait_ms.max(100);
     let (gateway, encoder) = (call.gateway.clone(), call.shared.encoder.clone());
-    let mut reader = EventReader { gateway, encoder, caller: call.caller, watch, view };
+    let page_ms = call.timeout.or(PAGE_MS);
+    let mut reader = EventReader { gateway, encoder, caller: call.caller, watch, view, page_ms };
     // The first batch does not wait for events, so that a permanent error can become the status of the response.
     let first = match reader.next_message(0).await {
         Err(error) if error.is_retryable() => return retry_later(error.into()),
@@ -168,13 +170,14 @@ struct EventReader {
     caller: Caller,
     watch: Watch,
     view: Option<View>,
+    page_ms: u32,
 }
 
 impl EventReader {
     /// The next batch as one message, which is a heartbeat if no event arrives within `wait_ms`.
     async fn next_message(&mut self, wait_ms: u32) -> Result<Bytes, RequestError> {
         self.watch.wait_ms = wait_ms;
-        let watched = self.gateway.ask(&self.caller, &self.watch, wait_ms + PAGE_MS).await?;
+        let watched = self.gateway.ask(&self.caller, &self.watch, wait_ms.saturating_add(self.page_ms)).await?;
         self.watch.cursor = watched.cursor.clone();
         let changes = Changes::of(watched, self.view.as_ref());
         let values_len = changes.values_len();

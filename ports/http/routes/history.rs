@@ -76,7 +76,7 @@ pub fn routes() -> Vec<Route> {
 
 async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let query: HistoryQuery = call.query()?;
-    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
+    let bucket = call.policy().await?;
     let key = match (&query.key, query.encoding) {
         (None, _) => None,
         (Some(key), Some(Encoding::Base64url)) => Some(decoded(&BASE64_URL_SAFE_NO_PAD, key.as_bytes(), "the key")?),
@@ -89,7 +89,8 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         key,
         limit: query.limit,
     };
-    let page = call.gateway.ask(&call.caller, &request, HISTORY_REQUEST_TIME.as_millis() as u32).await?;
+    let page =
+        call.gateway.ask(&call.caller, &request, call.timeout.or(HISTORY_REQUEST_TIME.as_millis() as u32)).await?;
     let view = query.format.view(&bucket);
     let changes = Vec::from_iter(page.changes.into_iter().map(|change| Change::of(change, view.as_ref())));
     let values = changes.iter().flat_map(|change| change.old.iter().chain(&change.new));

@@ -83,7 +83,7 @@ async fn get(call: &Call<'_>, query: &KeyQuery, explain: bool) -> Result<(Got, b
 }
 
 /// Sends a get. The flag is true if the record is too large for one reply, so that only some siblings are returned.
-pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part>) -> Result<(Got, bool), Problem> {
+async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part>) -> Result<(Got, bool), Problem> {
     match key_call.get(context, part).await {
         Ok(got) => Ok((got, false)),
         Err(RequestError::RecordTooLarge { values, context, .. }) => {

@@ -5,29 +5,23 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{ErrorKind, List, RequestError, Scan, Scanned};
-use futures::future::try_join_all;
+use cartwheel::message::client::{ErrorKind, List, QuorumOptions, RequestError, Scan, Scanned};
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::keys::fetch;
+use super::multi_get::get_all;
 use super::options::{Encoding, Format, decoded};
 use super::values::{AnyJson, JsonKey, Values};
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
+use crate::timeout::Deadline;
 use crate::view::View;
 
 /// The most keys of a page with values, unless the request sets a limit.
 const ENTRIES_DEFAULT: u32 = 100;
-
-/// The most gets of one page in flight.
-const GETS_AT_ONCE: usize = 16;
-
-/// The most bytes of values in one page, which is held in memory as a whole.
-const VALUES_LEN_MAX: usize = 32 * 1024 * 1024;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -110,8 +104,8 @@ impl ListQuery {
 
 async fn list(call: Call<'_>) -> Result<Response, Problem> {
     let query: ListQuery = call.query()?;
-    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
-    let view = query.format.view(&bucket);
+    let bucket = call.policy().await?;
+    let (view, deadline) = (query.format.view(&bucket), call.timeout.start());
     let Scanned { keys, prefixes, next, incomplete } = page(&call, &query, &bucket).await?;
     if !incomplete.is_empty() && !query.partial {
         let message = format!(
@@ -121,7 +115,7 @@ async fn list(call: Call<'_>) -> Result<Response, Problem> {
         return Err(RequestError::Other { kind: ErrorKind::Retry, message }.into());
     }
     let (keys, values) = if query.values {
-        let (keys, values) = with_values(&call, &keys, view.as_ref()).await?;
+        let (keys, values) = with_values(&call, &keys, view.as_ref(), deadline).await?;
         (keys, Some(values))
     } else {
         (keys, None)
@@ -158,28 +152,14 @@ async fn with_values(
     call: &Call<'_>,
     keys: &[Bytes],
     view: Option<&View>,
+    deadline: Deadline,
 ) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
-    let (mut found, mut values, mut len) = (Vec::new(), Vec::new(), 0);
-    for keys in keys.chunks(GETS_AT_ONCE) {
-        let get = async |key: &Bytes| {
-            fetch(&mut call.gateway.key(&call.caller, &call.bucket, key.clone(), 0), Bytes::new(), None).await
-        };
-        let replies = try_join_all(keys.iter().map(get)).await?;
-        for (key, (got, has_more)) in keys.iter().zip(replies) {
-            len += got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
-            if has_more || len > VALUES_LEN_MAX {
-                return Err(too_large());
-            }
-            if !got.values.is_empty() {
-                found.push(key.clone());
-                values.push(Values::new(got.values, &got.context, None, view));
-            }
+    let (mut found, mut values) = (Vec::new(), Vec::new());
+    for (key, got) in keys.iter().zip(get_all(call, keys, QuorumOptions::default(), deadline).await?) {
+        if !got.values.is_empty() {
+            found.push(key.clone());
+            values.push(Values::new(got.values, &got.context, None, view));
         }
     }
     Ok((found, values))
-}
-
-fn too_large() -> Problem {
-    let detail = format!("the values of the page are over {VALUES_LEN_MAX} bytes: set a lower limit");
-    Problem::new(StatusCode::BAD_REQUEST, "PageTooLarge", detail)
 }

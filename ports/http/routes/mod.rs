@@ -1,6 +1,7 @@
 //! The table of routes.
 
 mod admin;
+mod batch_writes;
 mod buckets;
 mod changes;
 mod console;
@@ -12,6 +13,7 @@ mod health;
 mod history;
 mod keys;
 mod listing;
+mod multi_get;
 mod options;
 mod queries;
 mod transactions;
@@ -39,6 +41,8 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         keys::routes(),
         writes::routes(),
         updates::routes(),
+        multi_get::routes(),
+        batch_writes::routes(),
         listing::routes(),
         queries::routes(),
         transactions::routes(),

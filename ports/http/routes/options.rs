@@ -44,8 +44,6 @@ pub struct KeyQuery {
     strict: bool,
     /// Accept "not found" from fallbacks alone.
     notfound_ok: bool,
-    /// The timeout in milliseconds, at most 60000; zero is the node's default.
-    pub timeout_ms: u32,
     /// The time to live of a write, such as `30m`, or `never`. The default is that of the bucket.
     ttl: Option<String>,
     /// For a PUT: replace all values of the key, without a context.
@@ -106,19 +104,32 @@ impl KeyQuery {
 
     /// The operation on the key of the path, after [`Self::resolve_key`].
     pub fn begin<'a>(&self, call: &'a Call<'_>) -> Result<KeyCall<'a>, Problem> {
+        self.begin_at(call, call.key.clone(), call.timeout.ms)
+    }
+
+    pub fn begin_at<'a>(&self, call: &'a Call<'_>, key: Bytes, timeout_ms: u32) -> Result<KeyCall<'a>, Problem> {
         let (is_put, is_read) = (call.head.method == Method::PUT, call.head.method.is_safe());
         if (self.replace || self.if_absent) && !is_put || self.element.is_some() && !is_read {
             return Err(Problem::bad_request("`replace` and `if_absent` are parameters of PUT, and `element` of GET"));
         }
-        let mut key_call = call.gateway.key(&call.caller, &call.bucket, call.key.clone(), self.timeout_ms);
+        let mut key_call = call.gateway.key(&call.caller, &call.bucket, key, timeout_ms);
         key_call.options = self.options();
         key_call.has_left = Some(call.has_left);
         Ok(key_call)
     }
 
+    /// Refuses the parameters that a batch has in its items.
+    pub fn check_for_a_batch(&self) -> Result<(), Problem> {
+        if self.replace || self.if_absent || self.element.is_some() || self.encoding.is_some() {
+            let detail = "a batch takes no `element` or `encoding`, and has `replace` and `if_absent` in its items";
+            return Err(Problem::bad_request(detail));
+        }
+        Ok(())
+    }
+
     /// Replaces the key of the path by the stored key, and returns the policy of its bucket.
     pub async fn resolve_key(&self, call: &mut Call<'_>) -> Result<Arc<Bucket>, Problem> {
-        let bucket = call.gateway.bucket(&call.bucket, self.timeout_ms).await?;
+        let bucket = call.policy().await?;
         if let Some(Encoding::Base64url) = self.encoding {
             call.key = decoded(&BASE64_URL_SAFE_NO_PAD, &call.key, "the key")?;
         } else if bucket.table.is_some() {

@@ -55,7 +55,7 @@ pub fn routes() -> Vec<Route> {
 
 async fn query(call: Call<'_>) -> Result<Response, Problem> {
     let range: SortKeyRange = call.query()?;
-    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
+    let bucket = call.policy().await?;
     let bytes = |text: &[u8], name: &str, stored: fn(&View, &[u8]) -> Result<Bytes, BadKey>| match range.encoding {
         Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text, name),
         None => Ok(stored(&View::of(&bucket).beside(&call.key), text)?),

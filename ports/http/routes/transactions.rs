@@ -2,20 +2,18 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::map::JSON_STRING;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketKey, Get, GetSnapshot, ItemAction, ItemCondition, Transact, TransactItem};
-use cartwheel::version::{Attributes, RequestId};
+use cartwheel::version::RequestId;
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::options::{Format, expiry};
-use super::values::{AnyJson, Given, VersionedValues};
+use super::values::{AnyJson, VersionedValues};
 use super::writes::IDEMPOTENCY_KEY;
-use crate::body::{JSON, Response};
+use crate::body::Response;
 use crate::call::{Call, VALUES_JSON_LEN_MAX};
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
@@ -143,35 +141,16 @@ async fn transact(mut call: Call<'_>) -> Result<Response, Problem> {
 
 /// The policy of an item's bucket. The node checks the item's role later, but parses nothing for a user without any.
 async fn readable_bucket(call: &Call<'_>, name: &str) -> Result<Arc<Bucket>, Problem> {
-    let bucket = call.gateway.bucket(name, 0).await?;
+    let bucket = call.gateway.bucket(name, call.timeout.ms).await?;
     if bucket.table.is_some() {
         call.gateway.authorize(&call.caller, Get::KIND, Some(name))?;
     }
     Ok(bucket)
 }
 
-/// The stored form of a key. A key in base64 is a stored key already.
-fn stored_key(key: AnyJson, view: &View) -> Result<Bytes, Problem> {
-    match key.given()? {
-        Given::Binary(key) => Ok(key),
-        Given::Json(_) if !view.is_table() => {
-            Err(Problem::bad_request("outside a table, a key is a string, or an object with the field `base64`"))
-        }
-        Given::Text(key) | Given::Json(key) => Ok(view.stored_key(&key)?),
-    }
-}
-
-/// The stored form of a value. A string or base64 is stored as it is, in a table too.
-fn stored_value(value: Given, key: &[u8], view: &View) -> Result<Bytes, Problem> {
-    match value {
-        Given::Json(json) if view.is_table() => Ok(view.stored_item(Some(key), &json)?.1),
-        value => Ok(value.into_bytes()),
-    }
-}
-
 impl TransactionItem {
     fn into_message(self, view: &View) -> Result<TransactItem, Problem> {
-        let key = stored_key(self.key, view)?;
+        let key = self.key.into_key(view)?;
         let if_exists = match (self.if_exists, self.if_absent) {
             (Some(exists), Some(is_absent)) if exists == is_absent => {
                 return Err(Problem::bad_request("if_exists and if_absent contradict each other"));
@@ -185,7 +164,7 @@ impl TransactionItem {
                 Ok(version) => Some(ItemCondition::Version(version)),
                 Err(_) => return Err(Problem::bad_request("if_version is a version as decimal text, or \"0\"")),
             },
-            (None, Some(value), None) => Some(ItemCondition::Value(stored_value(value.given()?, &key, view)?)),
+            (None, Some(value), None) => Some(ItemCondition::Value(value.into_stored(None, &key, view)?.0)),
             (None, None, Some(true)) => Some(ItemCondition::Exists),
             (None, None, Some(false)) => Some(ItemCondition::Version(0)),
             _ => {
@@ -199,18 +178,9 @@ impl TransactionItem {
             (None, None, false, None, None) if !has_ttl => ItemAction::Check,
             (None, None, true, None, None) if !has_ttl => ItemAction::Delete,
             (None, None, false, Some(delta), bound) => ItemAction::Increment { delta, bound },
-            (Some(value), mut content_type, false, None, None) => {
-                let value = value.given()?;
-                match value {
-                    Given::Json(_) => _ = content_type.get_or_insert_with(|| JSON.to_owned()),
-                    Given::Text(_) if !view.is_table() => {
-                        _ = content_type.get_or_insert_with(|| JSON_STRING.to_owned())
-                    }
-                    Given::Text(_) | Given::Binary(_) => {}
-                }
-                let attributes =
-                    content_type.map(|content_type| Box::new(Attributes { content_type, metadata: Vec::new() }));
-                ItemAction::Store { value: stored_value(value, &key, view)?, attributes }
+            (Some(value), content_type, false, None, None) => {
+                let (value, attributes) = value.into_stored(content_type, &key, view)?;
+                ItemAction::Store { value, attributes }
             }
             _ => {
                 return Err(Problem::bad_request(
@@ -231,7 +201,7 @@ async fn snapshot(mut call: Call<'_>) -> Result<Response, Problem> {
     for SnapshotKey { bucket, key } in keys {
         let policy = readable_bucket(&call, &bucket).await?;
         views.push(format.view(&policy));
-        message.keys.push(BucketKey { bucket, key: stored_key(key, &View::of(&policy))? });
+        message.keys.push(BucketKey { bucket, key: key.into_key(&View::of(&policy))? });
     }
     let got = call.ask(&message).await?.items;
     let mut items = Vec::new();

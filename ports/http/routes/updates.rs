@@ -27,7 +27,7 @@ use crate::route::{Action, Content, Route};
 /// The body of a request, whose form depends on the type of the bucket.
 #[derive(JsonSchema)]
 #[serde(untagged)]
-enum KeyUpdate {
+pub enum KeyUpdate {
     One(Update),
     OfMap(MapChanges),
 }
@@ -35,7 +35,7 @@ enum KeyUpdate {
 /// Changes of the fields of a map, which are applied together: first the removal, and then the others.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct MapChanges {
+pub struct MapChanges {
     /// The new values of fields: each a string, `{"base64": …}`, or other JSON, which is stored as its text.
     #[schemars(with = "Option<BTreeMap<String, AnyJson>>")]
     set: Option<Members<AnyJson>>,
@@ -49,7 +49,7 @@ struct MapChanges {
 /// One operation on a key.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-enum Update {
+pub enum Update {
     /// Adds elements to a set.
     Add(ElementList),
     /// Removes elements from a set.
@@ -66,7 +66,7 @@ enum Update {
 /// One element, or 1 to 256 of them.
 #[derive(Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a string, an object with the field `base64`, or an array of these")]
-enum ElementList {
+pub enum ElementList {
     Several(Vec<JsonKey>),
     One(JsonKey),
 }
@@ -81,14 +81,14 @@ impl ElementList {
 }
 
 /// The result of an operation, as a read quorum saw it.
-#[derive(Serialize, JsonSchema)]
-struct Updated {
+#[derive(Default, Serialize, JsonSchema)]
+pub struct Updated {
     /// How many of the elements the set had, or how many of the fields to remove the map had; after `expire`, 1 if the key had a value and 0 otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
-    found: Option<u32>,
+    pub found: Option<u32>,
     /// The total after an increment; in a map, only if exactly one counter was incremented.
     #[serde(skip_serializing_if = "Option::is_none")]
-    total: Option<i64>,
+    pub total: Option<i64>,
 }
 
 pub fn routes() -> Vec<Route> {
@@ -119,11 +119,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     let mut key_call = begin(&call, &query)?;
     check_retry_time(&call, &bucket)?;
     let has_increment = update.has_increment();
-    let outcome = match update {
-        KeyUpdate::One(update) => apply(&mut key_call, update, &query).await,
-        KeyUpdate::OfMap(changes) => change_map(&mut key_call, changes, query.expiry()?).await,
-    };
-    match outcome {
+    match update.apply(&mut key_call, query.expiry()?).await {
         Ok((context, version, updated)) => {
             let mut response = acknowledged(&call, key_call.key(), &context, version).map(|_| whole(to_json(&updated)));
             *response.status_mut() = StatusCode::OK;
@@ -139,6 +135,13 @@ const MAP_HINT: &str =
     r#"an update of a map is any part of {"set": {"note": "x"}, "increment": {"milk": 2}, "remove": ["eggs"]}"#;
 
 impl KeyUpdate {
+    pub async fn apply(self, key_call: &mut KeyCall<'_>, expiry: Option<Expiry>) -> Result<Outcome, Problem> {
+        match self {
+            Self::One(update) => apply(key_call, update, expiry).await,
+            Self::OfMap(changes) => change_map(key_call, changes, expiry).await,
+        }
+    }
+
     fn has_increment(&self) -> bool {
         match self {
             Self::One(update) => matches!(update, Update::Increment(_) | Update::IncrementWithin { .. }),
@@ -148,22 +151,22 @@ impl KeyUpdate {
 }
 
 /// The context and the version of a write, and the body of its response.
-type Outcome = (Bytes, Option<u64>, Updated);
+pub type Outcome = (Bytes, Option<u64>, Updated);
 
-async fn apply(key_call: &mut KeyCall<'_>, update: Update, query: &KeyQuery) -> Result<Outcome, Problem> {
+async fn apply(key_call: &mut KeyCall<'_>, update: Update, ttl: Option<Expiry>) -> Result<Outcome, Problem> {
     let found = |context, version, found| (context, version, Updated { found: Some(found), total: None });
     let counted = |done: PutDone| (done.context, done.version, Updated { found: None, total: done.total });
     let outcome = match update {
         Update::Add(elements) => {
-            let added = key_call.put(Operation::Add(elements.into_bytes()?), query.expiry()?).await;
+            let added = key_call.put(Operation::Add(elements.into_bytes()?), ttl).await;
             added.map(|done| found(done.context, done.version, done.found))
         }
         Update::Remove(elements) => {
             key_call.remove(elements.into_bytes()?).await.map(|done| found(done.context, done.version, done.found))
         }
-        Update::Increment(delta) => key_call.put(Operation::Increment(delta), query.expiry()?).await.map(counted),
+        Update::Increment(delta) => key_call.put(Operation::Increment(delta), ttl).await.map(counted),
         Update::IncrementWithin { delta, bound } => {
-            key_call.put(Operation::IncrementWithin { delta, bound }, query.expiry()?).await.map(counted)
+            key_call.put(Operation::IncrementWithin { delta, bound }, ttl).await.map(counted)
         }
         Update::Expire(ttl) => {
             let expired = key_call.expire(expiry(&ttl)?).await;

@@ -52,6 +52,39 @@ impl AnyJson {
         Self::parse(&view?.key_json(key)?)
     }
 
+    /// The total of a counter, which is decimal text.
+    pub fn of_total(total: &[u8]) -> Option<Self> {
+        Self::parse(str::from_utf8(total).ok()?)
+    }
+
+    /// The stored form of a key. A key in base64 is a stored key already.
+    pub fn into_key(self, view: &View) -> Result<Bytes, Problem> {
+        match self.given()? {
+            Given::Binary(key) => Ok(key),
+            Given::Json(_) if !view.is_table() => {
+                Err(Problem::bad_request("outside a table, a key is a string, or an object with the field `base64`"))
+            }
+            Given::Text(key) | Given::Json(key) => Ok(view.stored_key(&key)?),
+        }
+    }
+
+    /// The stored form of a value, and its media type. A string or base64 is stored as it is, in a table too.
+    pub fn into_stored(
+        self,
+        content_type: Option<String>,
+        key: &[u8],
+        view: &View,
+    ) -> Result<(Bytes, Option<Box<Attributes>>), Problem> {
+        let (value, default_type) = match self.given()? {
+            Given::Json(json) if view.is_table() => (view.stored_item(Some(key), &json)?.1, Some(crate::body::JSON)),
+            Given::Json(json) => (json, Some(crate::body::JSON)),
+            Given::Text(text) if !view.is_table() => (text, Some(JSON_STRING)),
+            Given::Text(bytes) | Given::Binary(bytes) => (bytes, None),
+        };
+        let content_type = content_type.or(default_type.map(str::to_owned));
+        Ok((value, content_type.map(|content_type| Box::new(Attributes { content_type, metadata: Vec::new() }))))
+    }
+
     fn in_base64(&self) -> Option<InBase64> {
         let text = self.0.get();
         // A struct is also read from an array.
@@ -296,7 +329,7 @@ impl Fields {
             if field_type == FieldType::Value {
                 let content_type = attributes.as_ref().map(|own| own.content_type.clone()).unwrap_or_default();
                 map.values.insert(name.to_owned(), FieldValue { bytes: value.clone(), content_type, format });
-            } else if let Some(total) = str::from_utf8(value).ok().and_then(AnyJson::parse) {
+            } else if let Some(total) = AnyJson::of_total(value) {
                 map.counters.insert(name.to_owned(), total);
             }
             if let Some(expires_ms) = expires_ms {

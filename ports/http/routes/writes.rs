@@ -110,8 +110,12 @@ fn has_context(call: &Call<'_>) -> bool {
 
 /// The write to the key of the path, with the client's timestamp and idempotency key.
 pub fn begin<'a>(call: &'a Call<'_>, query: &KeyQuery) -> Result<KeyCall<'a>, Problem> {
+    begin_at(call, query, call.key.clone(), call.timeout.ms)
+}
+
+pub fn begin_at<'a>(call: &'a Call<'_>, query: &KeyQuery, key: Bytes, timeout_ms: u32) -> Result<KeyCall<'a>, Problem> {
     check_headers(call)?;
-    let mut key_call = query.begin(call)?;
+    let mut key_call = query.begin_at(call, key, timeout_ms)?;
     key_call.time = time_of(call)?;
     // A new timestamp makes a new write, which replicas must not take for a retry.
     let seed = key_call.time.map_or(0, |time| time.0);
@@ -134,7 +138,7 @@ fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// Requires `Cartwheel-Time` for a last-writer-wins write. A node can't tell how long a write was delayed in a proxy or
 /// a network partition, so only the client or the bucket may choose the time of arrival as the timestamp. `If-Match`
 /// fails after a later write, and needs no timestamp; `If-None-Match` needs one, since it holds again after a delete.
-fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<&Condition>) -> Result<(), Problem> {
+pub fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<&Condition>) -> Result<(), Problem> {
     check_retry_time(call, bucket)?;
     let needs_time = bucket.conflict == ConflictRule::Lww && !bucket.stamp_on_arrival;
     if !needs_time || condition == Some(&Condition::Unchanged) || call.head.headers.contains_key(TIME) {

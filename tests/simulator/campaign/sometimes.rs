@@ -143,6 +143,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a plain delete",
     "a change of an expiry",
     "a write over HTTP",
+    "a batch over HTTP",
     "command: backup create",
     "command: backup prune",
     "command: restore of a bucket",

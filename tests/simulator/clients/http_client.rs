@@ -24,8 +24,52 @@ pub(super) async fn send(
     ttl: Option<String>,
     timeout: Duration,
 ) -> Result<Option<Done>, Error> {
+    let is_batch = cluster.dice().one_in(2);
+    let request = request_of((write, plain), ttl, is_batch);
+    let mut is_sent = false;
+    let exchange = async {
+        let mut wire = cluster.wires.connect(&cluster.host, &format!("{}:{HTTP_PORT}", name(node))).await?;
+        is_sent = true;
+        wire.write_all(request.as_bytes()).await?;
+        let mut response = String::new();
+        wire.read_to_string(&mut response).await?;
+        io::Result::Ok(response)
+    };
+    let response = tokio::time::timeout(timeout, exchange).await.ok().and_then(Result::ok).unwrap_or_default();
+    let Some((head, body)) = response.split_once("\r\n\r\n") else {
+        return Err(failure("no response".to_owned(), is_sent));
+    };
+    let mut body: Value = serde_json::from_str(body).unwrap_or_default();
+    if let Some(item) = body.pointer("/items/0") {
+        body = item.get("error").unwrap_or(item).clone();
+    }
+    if !head.starts_with("HTTP/1.1 20") {
+        if body["title"] == "BadRequest" {
+            cluster.fail(format!("{request} got {response}"));
+        }
+        return Err(failure(body.to_string(), body.is_null() || body["kind"] == "OutcomeUnknown"));
+    }
+    cluster.happened(if is_batch { "a batch over HTTP" } else { "a write over HTTP" });
+    let field = |name: &str| {
+        let header = format!("cartwheel-{name}: ");
+        body[name].as_str().or_else(|| head.lines().find_map(|line| line.strip_prefix(&header)))
+    };
+    let context = field("context").and_then(|text| BASE64_STANDARD.decode(text).ok());
+    let version = field("version").and_then(|text| text.parse().ok());
+    let found = body["found"].as_u64().unwrap_or(0) as usize;
+    let written = Written {
+        context: Context::from_bytes(context.unwrap_or_default()),
+        explain: None,
+        found,
+        in_doubt: true,
+        version,
+    };
+    Ok((found > 0 || *plain != Plain::Expire).then_some((written, body["total"].as_i64())))
+}
+
+fn request_of((write, plain): (&TypedWrite, &Plain), ttl: Option<String>, is_batch: bool) -> String {
     let (method, query, body) = match plain {
-        Plain::Replace(value) => ("PUT", "&replace=true", value.clone()),
+        Plain::Replace(value) => ("PUT", "replace=true&", value.clone()),
         Plain::Delete => ("DELETE", "", String::new()),
         Plain::Expire => ("POST", "", json!({ "expire": ttl }).to_string()),
         Plain::Add(elements) => ("POST", "", json!({ "add": elements }).to_string()),
@@ -43,46 +87,30 @@ pub(super) async fn send(
         }
     };
     let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
-    let request = format!(
-        "{method} /v1/buckets/{}/keys/{}?strict={}{query}{ttl} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+    let (method, path, body) = if is_batch {
+        ("POST", "writes?".to_owned(), batch_of(&write.key.key, plain, &body))
+    } else {
+        (method, format!("keys/{}?{query}", write.key.key), body)
+    };
+    format!(
+        "{method} /v1/buckets/{}/{path}strict={}{ttl} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
          Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         write.key.bucket,
-        write.key.key,
         write.is_strict,
         body.len(),
-    );
-    let mut is_sent = false;
-    let exchange = async {
-        let mut wire = cluster.wires.connect(&cluster.host, &format!("{}:{HTTP_PORT}", name(node))).await?;
-        is_sent = true;
-        wire.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        wire.read_to_string(&mut response).await?;
-        io::Result::Ok(response)
-    };
-    let response = tokio::time::timeout(timeout, exchange).await.ok().and_then(Result::ok).unwrap_or_default();
-    let Some((head, body)) = response.split_once("\r\n\r\n") else {
-        return Err(failure("no response".to_owned(), is_sent));
-    };
-    let body: Value = serde_json::from_str(body).unwrap_or_default();
-    if !head.starts_with("HTTP/1.1 20") {
-        if body["title"] == "BadRequest" {
-            cluster.fail(format!("{request} got {response}"));
+    )
+}
+
+/// A batch whose only item is the write that has this body by itself.
+fn batch_of(key: &str, plain: &Plain, body: &str) -> String {
+    let item = match plain {
+        Plain::Replace(value) => {
+            json!({ "key": key, "put": value, "content_type": "application/json", "replace": true })
         }
-        return Err(failure(body.to_string(), body.is_null() || body["kind"] == "OutcomeUnknown"));
-    }
-    cluster.happened("a write over HTTP");
-    let context = head.lines().find_map(|line| BASE64_STANDARD.decode(line.strip_prefix("cartwheel-context: ")?).ok());
-    let version = head.lines().find_map(|line| line.strip_prefix("cartwheel-version: ")?.parse().ok());
-    let found = body["found"].as_u64().unwrap_or(0) as usize;
-    let written = Written {
-        context: Context::from_bytes(context.unwrap_or_default()),
-        explain: None,
-        found,
-        in_doubt: true,
-        version,
+        Plain::Delete => json!({ "key": key, "delete": true }),
+        _ => json!({ "key": key, "update": serde_json::from_str::<Value>(body).unwrap_or_default() }),
     };
-    Ok((found > 0 || *plain != Plain::Expire).then_some((written, body["total"].as_i64())))
+    json!({ "items": [item] }).to_string()
 }
 
 /// Whether `/health/ready` answers 200.
