@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::message::client::{ErrorKind, RequestError};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -45,7 +46,7 @@ pub struct Deadline {
 impl Deadline {
     /// The timeout of the next step; an error if no time is left for it.
     pub fn next_ms(self) -> Result<u32, RequestError> {
-        let Timeout { ms } = self.timeout;
+        let ms = self.timeout.ms.min(REQUEST_TIMEOUT_MAX.as_millis() as u32);
         let elapsed_ms = u32::try_from(self.began.elapsed().as_millis()).unwrap_or(u32::MAX);
         if ms > 0 && elapsed_ms >= ms {
             let message = format!("the {ms} ms of {TIMEOUT} were over before this step began: retry it");

@@ -50,6 +50,13 @@ async fn a_batch_writes_and_reads_every_kind_of_bucket() {
     let sets = api.read("sets", json!(["a", "b"])).await;
     assert_eq!([&sets[0]["set"]["elements"], &sets[1]["set"]["elements"]], [&json!(["y"]), &json!([])]);
 
+    for first in (0..1000).step_by(250) {
+        let elements = Vec::from_iter((first..first + 250).map(|number| number.to_string()));
+        api.write("sets", json!([{"key": "wide", "update": {"add": elements}}])).await;
+    }
+    let wide = api.send("POST /v1/buckets/sets/reads", &json!({"keys": vec!["wide"; 1024]}).to_string()).await;
+    assert_eq!(wide.problem(), "400 PageTooLarge");
+
     assert_eq!(api.write("counters", json!([{"key": "a", "update": {"increment": 5}}])).await[0]["total"], 5);
     assert_eq!(api.read("counters", json!(["a", "b"])).await, json!([{"key": "a", "total": 5}, {"key": "b"}]));
 
@@ -78,6 +85,9 @@ async fn a_failed_item_fails_the_status_and_a_malformed_one_the_whole_batch() {
         (r#"{"key": "d", "put": 1, "if_unchanged": true}"#, "with a context"),
         (r#"{"key": "d", "put": 1, "if_version": null}"#, "is null"),
         (r#"{"key": "d", "put": 1, "ttl": "soon"}"#, "see item 1"),
+        (r#"{"key": "d", "update": {"expire": "soon"}}"#, "see item 1"),
+        (r#"{"key": "d", "update": {"expire": "1h"}, "ttl": "2h"}"#, "take no ttl"),
+        (r#"{"key": "d", "put": 1, "context": "~01"}"#, "is a digest"),
         (r#"{"key": "d", "puts": 1}"#, "unknown field"),
     ] {
         api.refused(writes, &format!(r#"{{"items": [{{"key": "c", "put": 1, "if_absent": true}}, {item}]}}"#), cause)

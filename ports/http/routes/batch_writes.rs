@@ -14,11 +14,11 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::contexts::CONTEXT;
+use super::contexts::{CONTEXT, GivenContext};
 use super::keys::IF_NONE_MATCH;
 use super::multi_get::{REQUESTS_AT_ONCE, check_count};
-use super::options::{KeyQuery, TIME, decoded, expiry};
-use super::updates::{KeyUpdate, MapChanges, Outcome, Update, Updated};
+use super::options::{KeyQuery, TIME, expiry};
+use super::updates::{DecodedUpdate, KeyUpdate, MapChanges, Outcome, Update, Updated};
 use super::values::AnyJson;
 use super::writes::{IDEMPOTENCY_KEY, IF_MATCH, begin_at, check_retry_time, check_time, problem};
 use crate::body::{JSON, Response, response, to_json};
@@ -79,7 +79,7 @@ enum Change {
     Replace(Store),
     /// Without a context, all values are deleted.
     Delete(Option<Bytes>, Option<Condition>),
-    Update(KeyUpdate),
+    Update(DecodedUpdate),
 }
 
 /// One result for each item, in order. If any item has failed, it has the fields of an error too.
@@ -178,7 +178,7 @@ async fn parse<U: DeserializeOwned + JsonSchema>(
 fn failure_of(items: &[WriteResult]) -> Option<Problem> {
     let errors = Vec::from_iter(items.iter().filter_map(|item| item.error.as_ref()));
     let (failed, all, cause) = (errors.len(), items.len(), errors.first()?.detail());
-    let detail = format!("{failed} of {all} items have an error, and the others are applied; the first: {cause}");
+    let detail = format!("{} of {all} items are applied, and {failed} have an error; the first: {cause}", all - failed);
     let problem = Problem::new(StatusCode::CONFLICT, "BatchFailed", detail);
     if errors.iter().any(|error| error.is_in_doubt()) {
         return Some(problem.with_kind(ErrorKind::OutcomeUnknown));
@@ -205,7 +205,13 @@ impl<U> WriteItem<U> {
     fn into_write(self, view: &View, update_of: fn(U) -> KeyUpdate) -> Result<Write, Problem> {
         let condition = self.condition()?;
         let key = self.key.into_key(view)?;
-        let context = self.context.map(|text| decoded(&BASE64_STANDARD, text.as_bytes(), "the context")).transpose()?;
+        let context = match self.context.map(|text| GivenContext::parse(&text, "the context")).transpose()? {
+            Some(GivenContext::Digest(_)) => {
+                return Err(Problem::bad_request("the context is a digest: take a whole one from a read of a batch"));
+            }
+            Some(GivenContext::Whole(context)) => Some(context),
+            None => None,
+        };
         let is_guarded = context.is_some() || condition.is_some();
         let (deletes, replaces) = (self.delete == Some(true), self.replace == Some(true));
         let is_for_a_put = replaces || self.content_type.is_some();
@@ -216,7 +222,13 @@ impl<U> WriteItem<U> {
                 if replaces { Change::Replace(store) } else { Change::Store(store) }
             }
             (None, true, None) if !is_for_a_put && self.ttl.is_none() => Change::Delete(context, condition),
-            (None, false, Some(update)) if !is_for_a_put && !is_guarded => Change::Update(update_of(update)),
+            (None, false, Some(update)) if !is_for_a_put && !is_guarded => {
+                let update = update_of(update).decode()?;
+                if self.ttl.is_some() && !update.takes_ttl() {
+                    return Err(Problem::bad_request("a removal and `expire` take no ttl"));
+                }
+                Change::Update(update)
+            }
             _ => {
                 return Err(Problem::bad_request(
                     "an item has exactly one action: put, with `replace` or else a context or a condition; delete, with a context or a condition; or update",

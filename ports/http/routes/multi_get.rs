@@ -7,7 +7,8 @@ use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::BATCH_ITEMS_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{Get, Got, QuorumOptions, RequestError};
+use cartwheel::message::client::{Get, Got, QuorumOptions, RequestError, Sibling};
+use cartwheel::version::Attributes;
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -102,13 +103,13 @@ pub async fn get_all(
     deadline: Deadline,
 ) -> Result<Vec<Got>, Problem> {
     let (mut all, mut len) = (Vec::with_capacity(keys.len()), 0);
+    let held = Arc::new(call.caller.account().hold(0));
     for keys in keys.chunks(REQUESTS_AT_ONCE) {
         let mut gets = Vec::with_capacity(keys.len());
         for key in keys {
             let (bucket, key) = (call.bucket.clone(), key.clone());
             gets.push(KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: None }));
         }
-        let held = Arc::new(call.caller.account().hold(0));
         for reply in call.gateway.send_all(&call.caller, &held, gets, false, deadline.next_ms()?).await {
             let got = match reply {
                 Err(RequestError::RecordTooLarge { .. }) => return Err(too_large()),
@@ -124,8 +125,13 @@ pub async fn get_all(
     Ok(all)
 }
 
+/// The memory of a reply. A set may have thousands of short values, and a value long attributes.
 fn values_len(got: &Got) -> usize {
-    got.values.iter().map(|sibling| sibling.value.len()).sum()
+    let mut len = got.context.len();
+    for sibling in &got.values {
+        len += size_of::<Sibling>() + sibling.value.len() + sibling.attributes.as_deref().map_or(0, Attributes::len);
+    }
+    len
 }
 
 fn too_large() -> Problem {

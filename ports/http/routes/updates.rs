@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel::bucket::ValueType;
 use cartwheel::map::JSON_STRING;
 use cartwheel::message::Message;
-use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put, PutDone};
+use cartwheel::message::client::{Expiry, MapUpdate, Operation, Put};
 use cartwheel_actors::KeyCall;
 use cartwheel_items::Members;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -118,6 +118,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     };
     let mut key_call = begin(&call, &query)?;
     check_retry_time(&call, &bucket)?;
+    let update = update.decode()?;
     let has_increment = update.has_increment();
     match update.apply(&mut key_call, query.expiry()?).await {
         Ok((context, version, updated)) => {
@@ -134,75 +135,92 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
 const MAP_HINT: &str =
     r#"an update of a map is any part of {"set": {"note": "x"}, "increment": {"milk": 2}, "remove": ["eggs"]}"#;
 
-impl KeyUpdate {
-    pub async fn apply(self, key_call: &mut KeyCall<'_>, expiry: Option<Expiry>) -> Result<Outcome, Problem> {
-        match self {
-            Self::One(update) => apply(key_call, update, expiry).await,
-            Self::OfMap(changes) => change_map(key_call, changes, expiry).await,
-        }
-    }
-
-    fn has_increment(&self) -> bool {
-        match self {
-            Self::One(update) => matches!(update, Update::Increment(_) | Update::IncrementWithin { .. }),
-            Self::OfMap(changes) => changes.increment.as_ref().is_some_and(|counters| !counters.0.is_empty()),
-        }
-    }
+/// An update whose parts are decoded.
+pub enum DecodedUpdate {
+    Put(Operation),
+    Remove(Vec<Bytes>),
+    Expire(Expiry),
+    /// The names of the fields to remove, and the other changes.
+    OfMap(Vec<Bytes>, MapUpdate),
 }
 
 /// The context and the version of a write, and the body of its response.
 pub type Outcome = (Bytes, Option<u64>, Updated);
 
-async fn apply(key_call: &mut KeyCall<'_>, update: Update, ttl: Option<Expiry>) -> Result<Outcome, Problem> {
-    let found = |context, version, found| (context, version, Updated { found: Some(found), total: None });
-    let counted = |done: PutDone| (done.context, done.version, Updated { found: None, total: done.total });
-    let outcome = match update {
-        Update::Add(elements) => {
-            let added = key_call.put(Operation::Add(elements.into_bytes()?), ttl).await;
-            added.map(|done| found(done.context, done.version, done.found))
-        }
-        Update::Remove(elements) => {
-            key_call.remove(elements.into_bytes()?).await.map(|done| found(done.context, done.version, done.found))
-        }
-        Update::Increment(delta) => key_call.put(Operation::Increment(delta), ttl).await.map(counted),
-        Update::IncrementWithin { delta, bound } => {
-            key_call.put(Operation::IncrementWithin { delta, bound }, ttl).await.map(counted)
-        }
-        Update::Expire(ttl) => {
-            let expired = key_call.expire(expiry(&ttl)?).await;
-            expired.map(|done| {
-                done.map_or_else(|| found(Bytes::new(), None, 0), |done| found(done.context, done.version, 1))
-            })
-        }
-    };
-    outcome.map_err(|error| problem(key_call, error))
+impl KeyUpdate {
+    pub fn decode(self) -> Result<DecodedUpdate, Problem> {
+        Ok(match self {
+            Self::One(Update::Add(elements)) => DecodedUpdate::Put(Operation::Add(elements.into_bytes()?)),
+            Self::One(Update::Remove(elements)) => DecodedUpdate::Remove(elements.into_bytes()?),
+            Self::One(Update::Increment(delta)) => DecodedUpdate::Put(Operation::Increment(delta)),
+            Self::One(Update::IncrementWithin { delta, bound }) => {
+                DecodedUpdate::Put(Operation::IncrementWithin { delta, bound })
+            }
+            Self::One(Update::Expire(ttl)) => DecodedUpdate::Expire(expiry(&ttl)?),
+            Self::OfMap(changes) => changes.decode()?,
+        })
+    }
 }
 
-async fn change_map(
-    key_call: &mut KeyCall<'_>,
-    changes: MapChanges,
-    expiry: Option<Expiry>,
-) -> Result<Outcome, Problem> {
-    let removed = changes.remove.map(ElementList::into_bytes).transpose()?.unwrap_or_default();
-    let mut update = MapUpdate {
-        increments: changes.increment.into_iter().flat_map(|counters| counters.0).collect(),
-        ..MapUpdate::default()
-    };
-    for (name, value) in changes.set.into_iter().flat_map(|values| values.0) {
-        let value = value.given()?;
-        if matches!(value, Given::Text(_)) {
-            update.content_types.get_or_insert_default().insert(name.clone(), JSON_STRING.to_owned());
+impl MapChanges {
+    fn decode(self) -> Result<DecodedUpdate, Problem> {
+        let removed = self.remove.map(ElementList::into_bytes).transpose()?.unwrap_or_default();
+        let mut update = MapUpdate {
+            increments: self.increment.into_iter().flat_map(|counters| counters.0).collect(),
+            ..MapUpdate::default()
+        };
+        for (name, value) in self.set.into_iter().flat_map(|values| values.0) {
+            let value = value.given()?;
+            if matches!(value, Given::Text(_)) {
+                update.content_types.get_or_insert_default().insert(name.clone(), JSON_STRING.to_owned());
+            }
+            update.values.push((name, value.into_bytes()));
         }
-        update.values.push((name, value.into_bytes()));
+        if !update.values.is_empty() || !update.increments.is_empty() {
+            Ok(DecodedUpdate::OfMap(removed, update))
+        } else if !removed.is_empty() {
+            Ok(DecodedUpdate::Remove(removed))
+        } else {
+            Err(Problem::bad_request("the update changes no field").with_hint(MAP_HINT))
+        }
     }
-    let outcome = if !update.values.is_empty() || !update.increments.is_empty() {
-        let done = key_call.update_map(removed, update, expiry).await;
-        done.map(|done| (done.context, done.version, Updated { found: Some(done.found), total: done.total }))
-    } else if !removed.is_empty() {
-        let done = key_call.remove(removed).await;
-        done.map(|done| (done.context, done.version, Updated { found: Some(done.found), total: None }))
-    } else {
-        return Err(Problem::bad_request("the update changes no field").with_hint(MAP_HINT));
-    };
-    outcome.map_err(|error| problem(key_call, error))
+}
+
+impl DecodedUpdate {
+    fn has_increment(&self) -> bool {
+        match self {
+            Self::Put(operation) => !matches!(operation, Operation::Add(_)),
+            Self::OfMap(_, update) => !update.increments.is_empty(),
+            Self::Remove(_) | Self::Expire(_) => false,
+        }
+    }
+
+    pub fn takes_ttl(&self) -> bool {
+        matches!(self, Self::Put(_) | Self::OfMap(..))
+    }
+
+    pub async fn apply(self, key_call: &mut KeyCall<'_>, ttl: Option<Expiry>) -> Result<Outcome, Problem> {
+        let found = |context, version, found| (context, version, Updated { found: Some(found), total: None });
+        let outcome = match self {
+            Self::Put(add @ Operation::Add(_)) => {
+                key_call.put(add, ttl).await.map(|done| found(done.context, done.version, done.found))
+            }
+            Self::Put(increment) => {
+                let done = key_call.put(increment, ttl).await;
+                done.map(|done| (done.context, done.version, Updated { found: None, total: done.total }))
+            }
+            Self::Remove(elements) => {
+                key_call.remove(elements).await.map(|done| found(done.context, done.version, done.found))
+            }
+            Self::Expire(expiry) => key_call.expire(expiry).await.map(|done| match done {
+                Some(done) => found(done.context, done.version, 1),
+                None => found(Bytes::new(), None, 0),
+            }),
+            Self::OfMap(removed, update) => {
+                let done = key_call.update_map(removed, update, ttl).await;
+                done.map(|done| (done.context, done.version, Updated { found: Some(done.found), total: done.total }))
+            }
+        };
+        outcome.map_err(|error| problem(key_call, error))
+    }
 }
