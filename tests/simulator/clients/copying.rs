@@ -62,11 +62,12 @@ async fn copy_the_vault(cluster: Cluster, until: Duration) {
         }
         cluster.sleep(millis(200)).await;
     }
-    // Few backups end among the faults. This one meets what they have left.
-    let end = cluster.now() + secs(3);
-    if let Some(client) = connect(&cluster, &mut dice).await {
-        let teller = transfer_until(cluster.named("last teller"), end);
-        join(teller, back_up_vault(&cluster, &client, &repository)).await;
+    // Few copies end among the faults. These meet what the faults have left.
+    let Some(client) = connect(&cluster, &mut dice).await else { return };
+    let teller = || transfer_until(cluster.named("last teller"), cluster.now() + secs(3));
+    join(teller(), back_up_vault(&cluster, &client, &repository)).await;
+    if let Ok(policy) = create_vault(&cluster, &client).await {
+        join(teller(), export_vault(&cluster, &client, &policy, millis(400))).await;
     }
 }
 
