@@ -133,7 +133,7 @@ mod tests {
 
         let former = TableStream::new(crate::table::StreamView::KeysOnly, 1, None);
         let bucket = revised(&table(None), |schema| schema.former_streams.push(former));
-        let bucket = Bucket { id: crate::key::BucketId(7), ..bucket };
+        let bucket = Bucket { id: crate::key::BucketId::drawn(7, (bucket.ordered, bucket.partitioned), 1), ..bucket };
         let member = LayoutMember { node: crate::node::NodeId(1), client: String::new(), bridge: String::new() };
         let ring = crate::ring::Ring::new(Arc::new(Layout::first(vec![member], 2)), []);
         let begin =
