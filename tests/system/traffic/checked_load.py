@@ -130,10 +130,7 @@ def workloads(endpoints: list[str], keys: int, protocols: dict[str, Callable[[],
             client.create_bucket(name, **policy)
         return Client(random.sample(endpoints, len(endpoints)), timeout=TIMEOUT).bucket(name)
 
-    policies = {
-        feed.BUCKET: {"feed": True},
-        "buffered": {"durability": "buffered", "dw": 2},
-    }
+    policies = {feed.BUCKET: {"feed": True}, "buffered": {"durability": "buffered", "dw": 2}}
     bucket("redis", linearizable=True, redis_database=0)
     ordered = Native(bucket("ordered", strict=True, ordered=True, ttl="30d"))
     rotations = [endpoints[first:] + endpoints[:first] for first in range(len(endpoints))]
