@@ -179,6 +179,7 @@ type Calls<'a> = [(Option<BucketId>, &'a RegisterCall)];
 
 /// Each truncation begins another register. An error has no context, so its time or its version has to tell the register.
 fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>, lag: ClockLag) -> Result<(), String> {
+    // A call that ends in the step in which the truncation is asked for precedes it.
     let first_reset = ids.first_reset(TypedBucket::Registers);
     BTreeSet::from_iter(calls.iter().filter_map(|(id, _)| *id)).into_iter().try_for_each(|id| {
         let own = || calls.iter().filter(|(of, _)| *of == Some(id)).map(|(_, call)| call);
@@ -186,12 +187,12 @@ fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>, lag: ClockLag) -> Resul
         let retired_by_then =
             ids.retirements(TypedBucket::Registers).into_iter().filter(|at| *at <= ids.retired_at(id));
         let is_first_retired = ids.retired_at(id) != NEVER && retired_by_then.count() == 1;
-        let is_first = is_first_retired || own().any(|call| call.ended < first_reset);
+        let is_first = is_first_retired || own().any(|call| call.ended <= first_reset);
         let versions: BTreeSet<_> =
             own().filter_map(|call| call.told.version()).filter(|version| *version > 0).collect();
         let may_belong = |call: &RegisterCall| {
             call.told == Told::Unknown
-                || is_first && call.ended < first_reset
+                || is_first && call.ended <= first_reset
                 || call.told.version().is_some_and(|version| versions.contains(&version))
         };
         let calls = calls.iter().filter(|(of, call)| of.map_or_else(|| may_belong(call), |of| of == id));
