@@ -260,13 +260,16 @@ impl PeerSession {
             actix_rt::spawn(async move {
                 let shards = &session.services.shards;
                 let is_known = |ring: &Ring| !ahead.iter().any(|item| has_later_history(item, ring));
-                let ring = shards.unknown.buckets.ring_with(is_known).await;
-                // Without the metadata the Accepts are dropped, as if the link had lost them.
-                if let Ok(ring) = ring {
-                    let mut commands = shards.commands();
-                    session.queue_at_acceptors(AcceptorBatch { view, sent, items: ahead }, &ring, &mut commands);
-                    commands.send();
-                }
+                let Ok(ring) = shards.unknown.buckets.ring_with(is_known).await else {
+                    // The sender keeps a poll and its credit until each acceptor has replied, or its link is down.
+                    let failed =
+                        |item: &AcceptorItem| (item.operation, AcceptorReply::Failed(ReplicaError::Unreachable));
+                    let items = ahead.iter().map(failed).collect();
+                    return session.reply::<AcceptorBatch>(&AcceptorReplies { items });
+                };
+                let mut commands = shards.commands();
+                session.queue_at_acceptors(AcceptorBatch { view, sent, items: ahead }, &ring, &mut commands);
+                commands.send();
             });
         }
         self.queue_at_acceptors(AcceptorBatch { view, sent, items }, ring, commands);
